@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -163,7 +161,7 @@ The exit code is 3 if a target could not be restored.`,
 		RunE: withID("rollout", func(ctx context.Context, id job.ID) (err error) {
 			confirmed := yes
 			if !confirmed {
-				confirmed, err = a.confirmIfSuperseded(ctx, id)
+				confirmed, err = a.confirmRollback(ctx, id)
 				if err != nil {
 					return err
 				}
@@ -193,73 +191,17 @@ The exit code is 3 if a target could not be restored.`,
 	return cmd
 }
 
-// confirmIfSuperseded asks for confirmation if a newer rollout has worked on any of the same agents,
-// and has not been rolled back. It reports whether it asked, and returns an error if the user declined.
-func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, err error) {
-	run, err := a.client.Runs.Get(ctx, id)
-	if err != nil {
-		return false, err
-	}
-	ownAgents, err := a.changedAgents(ctx, run)
-	if err != nil {
-		return false, err
-	}
-
-	for newer, err := range a.client.Runs.List(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Linearizable: true}) {
-		if err != nil {
-			return false, err
-		}
-		if newer.ID <= id { // the list is ordered newest first
-			break
-		}
-
-		newer, err = a.client.Runs.Get(ctx, newer.ID)
-		if err != nil {
-			return false, err
-		}
-
-		newerAgents, err := a.changedAgents(ctx, newer)
-		if err != nil {
-			return false, err
-		}
-		for _, agent := range slices.Sorted(maps.Keys(newerAgents)) {
-			if ownAgents[agent] {
-				question := fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work and that of any other newer rollout. Continue?",
-					newer.ID, agent)
-				return true, a.requireConfirmation(ctx, question)
-			}
-		}
-	}
-	return false, nil
-}
-
-// changedAgents returns the agents on which a rollout has started work that it has not rolled back.
-func (a *app) changedAgents(ctx context.Context, run *api.Run) (map[string]bool, error) {
-	status, err := a.loadRolloutStatus(ctx, run)
-	if err != nil {
-		return nil, err
-	}
-
-	agents := map[string]bool{}
-	for _, step := range status.Steps {
-		for _, target := range step.Targets {
-			hasStarted := target.Job != 0 || target.Run != 0
-			if hasStarted && target.Rollback != api.RollbackRestored {
-				agents[target.Agent] = true
-			}
-		}
-	}
-	return agents, nil
-}
-
 func newRolloutRetryCmd(a *app) *cobra.Command {
-	var detach bool
+	var detach, yes bool
 	cmd := &cobra.Command{
 		Use:   "retry ID",
 		Short: "Retry the targets that did not succeed",
 		Long: `Retry the targets of a finished rollout that did not succeed, including those that it never
 reached. Targets that succeeded are not touched. If a rollback could not restore some targets,
-the retry repeats only their rollback.`,
+the retry repeats only their rollback.
+
+If a newer rollout has worked on any of those targets, the command asks for confirmation,
+because the retry could undo that work.`,
 		Example: `  orrery rollout retry 42`,
 		Args:    oneArg("a rollout ID"),
 		RunE: withID("rollout", func(ctx context.Context, id job.ID) error {
@@ -267,6 +209,12 @@ the retry repeats only their rollback.`,
 			if err != nil {
 				return err
 			}
+			if !yes {
+				if err := a.confirmRetry(ctx, before, ""); err != nil {
+					return err
+				}
+			}
+
 			run, err := retryRun(ctx, a.client, id, api.RetryRunRequest{})
 			if err != nil {
 				return err
@@ -283,5 +231,6 @@ the retry repeats only their rollback.`,
 	}
 
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return without waiting for the rollout to finish")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, retryYesUsage)
 	return cmd
 }

@@ -36,11 +36,15 @@ func loopSteps(r *api.Run) []job.RunStep {
 	})
 }
 
-// loadRolloutStatus fetches the targets of each agents step of run. It fails if run is not a rollout.
-func (a *app) loadRolloutStatus(ctx context.Context, run *api.Run) (*rolloutStatus, error) {
+func isRollout(run *api.Run) bool {
 	// The child run of a single target inherits the rollout tag, so the tag alone does not identify a rollout.
 	isTarget := run.Parent != nil && len(loopSteps(run)) == 0
-	if isTarget || !slices.Contains(run.Tags, api.RolloutTag) {
+	return !isTarget && slices.Contains(run.Tags, api.RolloutTag)
+}
+
+// loadRolloutStatus fetches the targets of each agents step of run. It fails if run is not a rollout.
+func (a *app) loadRolloutStatus(ctx context.Context, run *api.Run) (*rolloutStatus, error) {
+	if !isRollout(run) {
 		return nil, exit.Failuref("use "+a.command("run watch %d", run.ID), "run %d is not a rollout", run.ID)
 	}
 

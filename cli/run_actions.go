@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -75,15 +76,34 @@ func (a *app) newRunActionCmd(
 		}),
 	}
 
+	if slices.Contains([]string{"cancel", "terminate", "abort"}, cmd.Name()) {
+		cmd.RunE = newestFirst(noun, cmd.RunE)
+	}
 	if cmd.Name() != "resume" && cmd.Name() != "rm" {
 		cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the "+noun)
 	}
 	return cmd
 }
 
+// newestFirst passes the IDs on the command line to run in descending order. Runs with the same concurrency key
+// start in the order of their IDs, so stopping an older run first would start a newer one.
+func newestFirst(noun string, run runFunc) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		ids, err := parseIDs(noun, args)
+		if err != nil {
+			return err
+		}
+		slices.Sort(ids)
+		slices.Reverse(ids)
+		return run(cmd, sliceutil.Map(ids, job.ID.String))
+	}
+}
+
+const retryYesUsage = "retry without asking for confirmation, even if a newer rollout has worked on the same agents"
+
 func newRunRetryCmd(a *app) *cobra.Command {
 	var from string
-	var force, watch bool
+	var force, watch, yes bool
 	cmd := &cobra.Command{
 		Use:   "retry ID",
 		Short: "Retry a run from the point of failure",
@@ -92,11 +112,23 @@ and do not run again. With --from, the given step and the steps that follow it r
 even if they completed.
 
 A retried step gets a new job. If the old job has completed durable steps, the retry is
-refused unless you pass --force.`,
+refused unless you pass --force.
+
+If the run is a rollout and a newer one has worked on its agents, the command asks for confirmation.`,
 		Example: `  orrery run retry 42 --watch
   orrery run retry 42 --from build`,
 		Args: oneArg("a run ID"),
 		RunE: withID("run", func(ctx context.Context, id job.ID) error {
+			if !yes {
+				run, err := a.client.Runs.Get(ctx, id)
+				if err != nil {
+					return err
+				}
+				if err := a.confirmRetry(ctx, run, from); err != nil {
+					return err
+				}
+			}
+
 			if _, err := retryRun(ctx, a.client, id, api.RetryRunRequest{From: from, Force: force}); err != nil {
 				return err
 			}
@@ -111,6 +143,7 @@ refused unless you pass --force.`,
 	cmd.Flags().StringVar(&from, "from", "", "ID of a `step` to run again, together with the steps that follow it")
 	cmd.Flags().BoolVar(&force, "force", false, "repeat the durable steps that replaced jobs have completed")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show the run's progress until it finishes")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, retryYesUsage)
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import { useResource } from "../lib/resource.js";
 import { currentRoute, link, setQuery } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
 import { applyToEach, retry, retryMatching } from "./jobs-bulk.js";
+import { supersededRollouts } from "./rollout-newer.js";
 
 const failureKinds = ["failure_rate", "dead_letters", "runs_failing"];
 const outageTerms = ["type", "queue", "error_group", "retrying", "finished_after"];
@@ -97,15 +98,22 @@ export async function retryRuns(query) {
   const since = outageStart(query);
   try {
     const { runs, next_cursor } = await get("/v1/runs", { ...query, limit: 500 });
-    const ids = runs
-      .filter((r) => !r.parent && (query["finished_after"] || (r.finished_at ?? "") >= since))
-      .map((r) => String(r.id));
-    if (!ids.length) throw new Error("No top-level run has failed recently. Open a run to retry it.");
+    const failed = runs.filter((r) => !r.parent && (query["finished_after"] || (r.finished_at ?? "") >= since));
+    if (!failed.length) throw new Error("No top-level run has failed recently. Open a run to retry it.");
+
+    const superseded = await supersededRollouts(failed);
+    const skipped =
+      superseded.length > 0 &&
+      `The retry skips ${superseded.length > 1 ? "rollouts" : "rollout"} ${superseded.join(", ")}, because a newer rollout has changed the same agents. Open a rollout to retry it anyway.`;
+    const ids = failed.filter((r) => !superseded.includes(r.id)).map((r) => String(r.id));
+    if (skipped && !ids.length) throw new Error(skipped);
+
     const retryRun = (/** @type {string} */ id) => request("POST", path("/v1/runs/{id}/retry", id));
     const title = `Retry ${formatCount(ids.length, "run")}`;
     const text = html`This retries the
     ${query["finished_after"] ? "listed runs" : html`runs that have failed since <${Time} at=${since} />`}.${" "}
-    ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}`;
+    ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}
+    ${skipped && html`<p>${skipped}</p>`}`;
     if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, retryRun, "run");
   } catch (err) {
     toastError(err, "Retry");

@@ -3,6 +3,7 @@
 import { hasPermission } from "../lib/access.js";
 import { get, path, request } from "../lib/api.js";
 import { toast } from "../lib/toast.js";
+import { findNewerWork, rollbackReach, retryReach } from "./rollout-newer.js";
 import { isGenerated } from "./run-start.js";
 
 /** @import { Action } from "../lib/action.js" */
@@ -39,7 +40,11 @@ export function retryRunAction(run, effect, from) {
     needs: "operate",
     call: call(undefined),
     cli: ["run", "retry", run.id, ...(from ? ["--from", from] : [])],
-    review: async () => ({ confirm: [effect, await versionWarning(run)].filter(Boolean).join(" ") }),
+    review: async () => {
+      const newer = hasPermission("view") && (await findNewerWork(run.id, await retryReach(run.id, from)));
+      const warnings = [newer && undoWarning(newer, "retry"), effect, await versionWarning(run)];
+      return { confirm: warnings.filter(Boolean).join(" "), ...(newer && { yes: "Retry anyway" }) };
+    },
     then,
     override: ({ message, hintParts }) =>
       hintParts.some((part) => part.action?.kind.startsWith("force_retry_run"))
@@ -48,20 +53,12 @@ export function retryRunAction(run, effect, from) {
   };
 }
 
-/** The number of newer rollouts that are checked before a rollback. */
-const maxNewerRollouts = 50;
-
 /**
- * Returns the agents on which a rollout has started work that it has not rolled back.
- * @param {number} id
+ * @param {import("./rollout-newer.js").NewerWork} newer
+ * @param {"retry" | "rollback"} action
  */
-async function changedAgents(id) {
-  const { graph = [], steps } = await get(path("/v1/runs/{id}", id), { graph: true });
-  const started = steps.filter((s) => s.items && graph.some((n) => n.id === s.id && n.rollout));
-  const lists = await Promise.all(started.map((s) => get(path("/v1/runs/{id}/targets", id), { step: s.id })));
-  const targets = lists.flatMap((list) => list.targets);
-  return new Set(targets.filter((t) => (t.job || t.run) && t.rollback !== "restored").map((t) => t.agent));
-}
+const undoWarning = ({ id, agent }, action) =>
+  `Rollout ${id} is newer and has also changed agent ${agent}, so this ${action} can undo its work.`;
 
 /**
  * Warns if a newer rollout has changed the same agents. The rollback is then forced, because the cluster would
@@ -71,17 +68,11 @@ async function changedAgents(id) {
  * @returns {ReturnType<NonNullable<Action["review"]>>}
  */
 export async function reviewRollback(run, effect) {
-  if (!hasPermission("view")) return {};
-  const own = await changedAgents(run.id);
-  const { runs } = await get("/v1/runs", { tag: "rollout", limit: maxNewerRollouts });
-  for (const { id } of runs.filter((other) => other.id > run.id)) {
-    const agent = [...(await changedAgents(id))].find((agent) => own.has(agent));
-    if (!agent) continue;
-    return {
-      confirm: `Rollout ${id} is newer and has also changed agent ${agent}, so this rollback can undo its work. ${effect}`,
-      yes: "Roll back anyway",
-      call: request("POST", path("/v1/runs/{id}/rollback", run.id), { body: { force: true } }),
-    };
-  }
-  return {};
+  const newer = hasPermission("view") && (await findNewerWork(run.id, await rollbackReach(run.id)));
+  if (!newer) return {};
+  return {
+    confirm: `${undoWarning(newer, "rollback")} ${effect}`,
+    yes: "Roll back anyway",
+    call: request("POST", path("/v1/runs/{id}/rollback", run.id), { body: { force: true } }),
+  };
 }
