@@ -48,7 +48,9 @@ func unknownFlagError(cmd *cobra.Command, usageErr *exit.Error, unknown *pflag.N
 	}
 
 	usageErr.Message = "unknown flag " + output.CollapseAndTruncate(typed, 40)
-	if guess := guessFlag(cmd, typed); guess != "" {
+	if guess := guessFlag(cmd, typed); guess == "--max-attempts" && strings.Contains(typed, "retr") {
+		usageErr.Hint = "use --max-attempts, which also counts the first attempt"
+	} else if guess != "" {
 		usageErr.Hint = fmt.Sprintf("did you mean %s? %s", guess, usageErr.Hint)
 	}
 	if shorthands != "" && strings.Contains(cmd.Use, "-- ") { // the flag may belong to the program, as in "orrery exec ls -la"
@@ -154,9 +156,9 @@ func guessSubcommand(parent *cobra.Command, word string) *cobra.Command {
 }
 
 // warnAboutShellSyntax prints a warning if argv, which must not be empty, seems to contain a pipe or
-// a similar operator. It is not an error, because a program may take such an argument.
+// a redirection. It is not an error, because a program may take such an argument. The node rejects && and ||.
 func (a *app) warnAboutShellSyntax(argv []string) {
-	isOperator := func(arg string) bool { return slices.Contains([]string{"|", "&&", "||", ">", ">>"}, arg) }
+	isOperator := func(arg string) bool { return slices.Contains([]string{"|", ">", ">>"}, arg) }
 	if strings.ContainsAny(argv[0], "|&;>") || slices.ContainsFunc(argv[:len(argv)-1], isOperator) {
 		a.out.StderrPrintf("warning: commands run without a shell; for pipes and redirection, use -- sh -c 'COMMAND'\n")
 	}

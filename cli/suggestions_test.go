@@ -28,6 +28,7 @@ func TestGuesses(t *testing.T) {
 		"secret get a":                      "its commands are",
 		"job revoke 7":                      "`orrery job cancel`?",
 		"job submit a --retries 3":          "--max-attempts",
+		"schedule create s --max-retries 3": "also counts the first attempt",
 		"job submit a --eta 1h":             "--run-at?",
 		"job submit a --cron x":             "`orrery schedule create`",
 		"job submit a --payload file.json":  "@file.json",

@@ -100,7 +100,6 @@ func mistakeHint(cmd *cobra.Command, typed string) string {
 		"purge":                  purgeAdvice,
 		"job purge":              purgeAdvice,
 		"job ls --state dead":    "list the dead-letter queue with " + command("dead ls") + ", or use --state failed,timed_out",
-		"job submit --retries":   "use --max-attempts, which also counts the first attempt",
 		"job submit --type":      "the job type is an argument: " + command("job submit TYPE"),
 		"job submit --cron":      "for a recurring job, use " + command("schedule create"),
 		"schedule create --cron": "the cron expression is an argument: " + command("schedule create NAME '0 9 * * *'"),

@@ -9,7 +9,7 @@ func TestProblemsSuggestAFix(t *testing.T) {
 	for step, want := range map[string]string{
 		`{job: a, depends_on: [b]}`:          "use the needs field to list the step's dependencies",
 		`{log: a, depends_on: [b]}`:          `did you mean "needs"?`,
-		`{job: a, retries: 3}`:               `did you mean "max_attempts"?`,
+		`{job: a, retries: 3}`:               `use "max_attempts", which also counts the first attempt`,
 		`{job: a, rollback: {job: b}}`:       `did you mean "compensate"?`,
 		`{job: a, for_each: [1]}`:            `did you mean "foreach"?`,
 		`{job: a, sleep: 1s}`:                `did you mean "delay"?`,

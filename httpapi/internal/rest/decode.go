@@ -58,6 +58,9 @@ func SpellingHint(reported []job.FieldError, name string, known []string) string
 		return ""
 	}
 	if field, ok := fieldSynonyms[name]; ok && slices.Contains(known, field) {
+		if name == "retries" {
+			return `; use "max_attempts", which also counts the first attempt`
+		}
 		name = field
 	}
 	return textutil.DidYouMean(name, known)
