@@ -31,6 +31,9 @@ var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
 
 // checkBuiltinPayload records the first error in the payload of n, which is a job, a call or a compensation.
 func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets ...string) {
+	if jobType.Value == "exec" {
+		p.recordShellOperator(n, path)
+	}
 	if p.options.AlreadyStored || !payloads.IsBuiltin(jobType.Value) {
 		return
 	}

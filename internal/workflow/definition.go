@@ -66,6 +66,8 @@ type Definition struct {
 	estimatedHeapBytes int
 	// payloadProblems is empty for a stored definition; see BuiltinPayloadProblems.
 	payloadProblems []payloadProblem
+	// operatorCommands is also set for a stored definition; see ShellOperatorProblems.
+	operatorCommands []operatorCommand
 }
 
 func (d *Definition) isLoopBody() bool { return d.enclosingLoopStep != nil }

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/sliceutil"
 )
@@ -34,6 +35,7 @@ func (c *Checker) checkDefinitions(ctx context.Context, n *namespace) error {
 
 	for _, s := range n.schedules {
 		add("Schedule "+s.Name, selectorProblem(s.Template.Requires))
+		add("Schedule "+s.Name, commandProblem(&s.Template))
 	}
 	for _, t := range n.types {
 		if t.Defaults != nil {
@@ -73,6 +75,15 @@ func selectorProblem(text string) string {
 	return ""
 }
 
+func commandProblem(t *model.Template) string {
+	argv := payloads.Argv(t.Type, t.Payload)
+	i := payloads.FindShellOperator(argv)
+	if i < 0 {
+		return ""
+	}
+	return fmt.Sprintf("argv[%d] %s", i, payloads.ShellOperatorProblem(argv, i))
+}
+
 // workflowProblem returns the first problem of a workflow's latest version, or "". It parses each version once.
 func (c *Checker) workflowProblem(ctx context.Context, w *model.Workflow) (string, error) {
 	if known := c.workflowVerdicts[w.Key()]; known.rev == w.Rev || model.IsGeneratedWorkflow(w.Name) {
@@ -83,9 +94,12 @@ func (c *Checker) workflowProblem(ctx context.Context, w *model.Workflow) (strin
 	if version == nil {
 		return "", err
 	}
-	_, problems := c.cfg.Definitions.Parse(ctx, version.Source)
+	def, problems := c.cfg.Definitions.Parse(ctx, version.Source)
 	if err := ctx.Err(); err != nil {
 		return "", err
+	}
+	if def != nil {
+		problems = def.ShellOperatorProblems(nil)
 	}
 
 	verdict := workflowVerdict{rev: w.Rev}

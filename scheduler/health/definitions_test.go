@@ -47,3 +47,24 @@ func TestUnsafeDefinitionsAreNamedUntilCorrected(t *testing.T) {
 		}
 	})
 }
+
+func TestStoredShellOperatorsAreNamed(t *testing.T) {
+	t.Parallel()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		const payload = `{"argv":["a","&&","b"]}`
+		schedule := &command.SetSchedule{Name: "s"}
+		schedule.Spec.Template.Spec = model.Spec{Type: "exec", Queue: "default", Payload: job.JSON(payload)}
+		l.MustApply(schedule, &command.SetWorkflow{Name: "w", Source: []byte("workflow: w\nsteps: [{call: exec, with: " + payload + "}]")})
+
+		c := New(Config{Machine: l.Machine, Definitions: runs.NewDefinitionCache(l.Machine, workflow.ParseOptions{}, 0)})
+		n := c.listNamespaces(new(findings))[0]
+		if err := c.checkDefinitions(t.Context(), n); err != nil || len(n.conditions) != 1 {
+			t.Fatalf("got %+v, %v; want one condition", n.conditions, err)
+		}
+		for _, want := range []string{"Schedule s: argv[1] is the shell operator &&", "Workflow w: line 2: with.argv[1] is", "sh -c 'a && b'"} {
+			if cause := n.conditions[0].Cause; !strings.Contains(cause, want) {
+				t.Errorf("the cause %q lacks %q", cause, want)
+			}
+		}
+	})
+}

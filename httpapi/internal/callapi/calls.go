@@ -265,7 +265,11 @@ func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c, h.admitCall(x.Principal, x.Namespace, &c.callMessage)
+
+	if err := h.admitCall(x.Principal, x.Namespace, &c.callMessage); err != nil {
+		return nil, err
+	}
+	return c, submission.RejectionError(rest.FieldPath{}, admission.CheckNewCommand(jobType, c.callMessage.Payload, nil))
 }
 
 func (h *Handler) callAgent(x *rest.Exchange) error {

@@ -92,6 +92,9 @@ func (h *Handler) planRollout(x *rest.Exchange, body rest.Body[api.RolloutReques
 
 // plan checks a request against the cluster's workflows and agents, and returns its targets.
 func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, error) {
+	if err := req.checkShellOperators(); err != nil {
+		return nil, err
+	}
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}

@@ -236,7 +236,7 @@ func (h *Handler) validateWorkflow(x *rest.Exchange) (*api.WorkflowValidation, e
 		return nil, err
 	}
 
-	def, problems := h.parseDefinition(x.Context(), x.Namespace, source)
+	def, problems := h.parseDefinition(x, source)
 	validation := api.WorkflowValidation{Valid: def != nil, Problems: append([]api.WorkflowProblem{}, problems...)}
 	if def != nil {
 		validation.Steps = def.Graph()
@@ -253,15 +253,29 @@ func (h *Handler) validateWorkflow(x *rest.Exchange) (*api.WorkflowValidation, e
 
 // parseDefinition parses a new definition and validates its payloads for built-in handlers. It returns
 // either the definition or its problems.
-func (h *Handler) parseDefinition(ctx context.Context, namespace string, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
-	def, problems := h.Definitions.Parse(ctx, source)
+func (h *Handler) parseDefinition(x *rest.Exchange, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
+	def, problems := h.Definitions.Parse(x.Context(), source)
 	if def != nil {
-		problems = def.BuiltinPayloadProblems(func(jobType string) bool { return h.Admitter.HasSchema(namespace, jobType) })
+		problems = def.BuiltinPayloadProblems(func(jobType string) bool { return h.Admitter.HasSchema(x.Namespace, jobType) })
+		if len(def.ShellOperatorProblems(nil)) > 0 {
+			problems = append(problems, def.ShellOperatorProblems(h.latestDefinition(x, cmp.Or(x.Name, def.Name)))...)
+		}
 	}
 	if len(problems) > 0 {
 		return nil, problems
 	}
 	return def, nil
+}
+
+// latestDefinition returns the latest version of a workflow. It returns nil if there is none or it cannot be read,
+// and the rules for new input then apply to every command.
+func (h *Handler) latestDefinition(x *rest.Exchange, name string) *workflow.Definition {
+	row := h.Machine.Workflow(x.NamespacedKey(name))
+	if row == nil {
+		return nil
+	}
+	def, _ := h.Definitions.Get(x.Context(), row.Key(), row.Version)
+	return def
 }
 
 // errInvalidDefinition converts the problems in a definition to an API error. The list must not be
@@ -288,7 +302,7 @@ func errInvalidDefinition(problems []api.WorkflowProblem) error {
 // saveWorkflow saves a definition as the next version. identity is the run_as identity that the request
 // specifies outside the definition, or "". If both specify one, they must agree.
 func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string) (*api.Workflow, error) {
-	def, problems := h.parseDefinition(x.Context(), x.Namespace, source)
+	def, problems := h.parseDefinition(x, source)
 	if def == nil {
 		return nil, errInvalidDefinition(problems)
 	}
