@@ -183,8 +183,8 @@ func newRunApprovalCmd(
 		Args:    oneArg("a run ID"),
 		RunE: withID("run", func(ctx context.Context, id job.ID) error {
 			if form != "" {
-				if !job.JSON(form).Valid() {
-					return exit.Usagef("--form is not valid JSON")
+				if err := checkJSONArg("--form", form); err != nil {
+					return err
 				}
 				req.Form = job.JSON(form)
 			}
