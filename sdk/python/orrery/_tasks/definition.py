@@ -6,7 +6,7 @@ import inspect
 import re
 import sys
 from collections.abc import Callable
-from functools import cached_property
+from functools import cached_property, partial, update_wrapper
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -51,7 +51,9 @@ class Definition:
     def handler(self) -> Callable[[Any], Any]:
         """Returns the job handler. Raises TypeError if an annotation is unsupported."""
         _ = self.codec
-        return self._run_async if self.is_async else self._run
+        # The agent follows __wrapped__ to the task's source file.
+        handler = partial(self._run_async if self.is_async else self._run)
+        return update_wrapper(handler, self.function, assigned=(), updated=())
 
     def _run(self, job: BlockingJob) -> Any:
         args, kwargs = self._decode_arguments(job)

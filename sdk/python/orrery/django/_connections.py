@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -21,6 +22,7 @@ _inherited: list[object] = []
 def wrap(handler: Callable[[BlockingJob], Any]) -> Callable[[BlockingJob], Any]:
     """Closes broken connections, and those older than CONN_MAX_AGE, before and after each job."""
 
+    @functools.wraps(handler)
     def run(job: BlockingJob) -> Any:
         reset_queries()
         close_old_connections()
@@ -36,6 +38,7 @@ def wrap(handler: Callable[[BlockingJob], Any]) -> Callable[[BlockingJob], Any]:
 def wrap_async(handler: Callable[[Job], Awaitable[Any]]) -> Callable[[Job], Awaitable[Any]]:
     """Gives each job its own thread for ORM calls, and closes that thread's connections afterward."""
 
+    @functools.wraps(handler)
     async def run(job: Job) -> Any:
         async with ThreadSensitiveContext():  # type: ignore[no-untyped-call, unused-ignore]
             try:

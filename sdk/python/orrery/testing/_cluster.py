@@ -13,6 +13,7 @@ from .._agent.steps.poller import POLL_INTERVAL
 from ..steps import Winner
 from . import _backoff
 from ._children import encode_outcome, find_detached_option, job_fields
+from ._sagas import SagaLedger
 from ._waits import NEVER, Ending, PendingStep, Signal
 
 _child_ids = itertools.count(1_000_001)  # above the IDs of a JobRecorder
@@ -37,6 +38,7 @@ class SimulatedJob:
         self.step_attempts: dict[str, int] = {}
         self.awaited: list[str] = []  # the steps of the last suspension
         self._suspended_after = 0
+        self.sagas = SagaLedger()
         self.continuation: Message | None = None
         self.cleanup_ms = 0
         self.cancel_requested = False
@@ -72,6 +74,7 @@ class SimulatedJob:
         ]
         return {
             **self._job,
+            **self.sagas.dispatch(),
             "steps": list(self.history.values()),
             "waits": [name for name in self.awaited if name not in self.history or name == self._resumed_wait],
             "suspended_after": self._suspended_after,
@@ -116,6 +119,16 @@ class SimulatedJob:
                 self.map_results[name] = sorted(step.outcomes, key=lambda child: child["index"])
             self._record(name, outcome)
 
+    def add_compensation(self, step: str, body: Message) -> PendingStep:
+        """Suspends the job until the child that undoes a step has finished."""
+        job = {**job_fields(body), "id": next(_child_ids)}
+        if job["type"] not in self._child_types:
+            raise AssertionError(f"the test has no handler for the compensation {job['type']!r}; add one to `children`")
+        name = f"compensate: {step}"
+        self.pending[name] = PendingStep({"count": 1}, {"name": name, "kind": "compensation"}, self.now, [job])
+        self.suspend([name])
+        return self.pending[name]
+
     def request_cleanup(self, shielded: bool) -> None:
         self.cancel_requested = True
         self.cleanup_deadline = self.now + self.cleanup_ms
@@ -154,6 +167,7 @@ class SimulatedJob:
         self.continuation = None
         self.suspend([])
         self._after.clear()
+        self.sagas.reset()
         for state in self.history, self.pending, self.map_results, self.step_attempts, self._retry_at, self._failures:
             state.clear()
 
@@ -171,6 +185,13 @@ class SimulatedJob:
             case {"cleanup_ms": timeout}:
                 self.cleanup_ms = timeout
                 return {}
+            case {"saga": {"action": "begin"}} if self.cancel_requested and not self.cleanup_ms:
+                return {"replay": True}
+            case {"saga": request}:
+                self.sagas.handle(request)
+                return {}
+            case {"continue": _} if self.sagas.steps:
+                return {"reason": "the job has an unfinished saga"}
             case {"continue": payload}:
                 self.continuation = payload
                 return {}
@@ -181,11 +202,13 @@ class SimulatedJob:
             case {"children": children}:
                 return self._create_children(name, children, message["digest"])
             case {"error": error} if error["kind"] == STEP_CANCELLED:
+                self.sagas.note_report(name, error)
                 return self._record(name, {"error": error})
         return self._report(name, message)
 
     def _report(self, name: str, message: Message) -> Message:
         self.step_attempts[name] = message["attempt"]
+        self.sagas.note_report(name, message.get("error"))
         if "error" in message:
             self._failures[name] += "snooze_ms" not in message
             if delay := message.get("snooze_ms") or self._retry_delay(message, self._failures[name]):

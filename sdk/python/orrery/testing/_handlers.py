@@ -13,6 +13,7 @@ from .._client import isolation
 from .._tasks.task import Task
 from ..job import FailedJob
 from ._result import HandlerResult
+from ._sagas import COMPENSATION_FAILED, UNDECIDED
 from ._simulation import Simulation
 
 T = TypeVar("T")
@@ -33,6 +34,8 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     middleware and fakes. Each job gets its own copy of the signals, timed from its own start.
     A cancelled child can clean up. Its parent does not wait for that, but run_handler does.
 
+    A saga is rolled back as on a node, and its compensations run as children. See HandlerResult.undone.
+
     Args:
         handler: A handler or a task. To run an async one inside an event loop, use run_handler_async.
         payload: A JSON value or bytes. For a task, pass task.submission(...).
@@ -43,6 +46,8 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
             max_continuations: How often continue_as_new restarts the job. The default is 10.
             retry: The job's retry policy. Like max_attempts, it defaults to the task's.
             steps: The outcomes of steps from earlier attempts, as in HandlerResult.steps.
+            code_changed: Whether the handler's code counts as changed each time the job resumes. Together
+                with `steps`, it tests a deployment.
             children: Replacements for children. Map a task to a function with the same signature, or
                 a job type or workflow name to a handler. By default, the tasks of the parent's app run.
             middleware: Functions that wrap the handler, outermost first.
@@ -51,7 +56,7 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
 
     Raises:
         TypeError: An option is unknown, or the payload is not a JSON value.
-        AssertionError: The job is unfinished after 1,000 replays.
+        AssertionError: The job is unfinished after 1,000 replays, or a compensation has no handler.
     """
     if _is_async(handler):
         return _call_async(handler, run_handler_async, handler, payload, **options)
@@ -103,6 +108,8 @@ def _failure_fields(handler: Task[..., Any], result: HandlerResult, options: dic
     if result.outcome != "failed" or result.error is None:
         return None
     error = reports.failure(result.error)["error"]
+    if error["kind"] in (UNDECIDED, COMPENSATION_FAILED):  # the job has not finally failed
+        return None
     failed = FailedJob(options.get("id", 1), "failed", error["kind"], error["message"])
     names = ("queue", "priority", "correlation_id", "metadata", "children", "middleware")
     inherited = {name: options[name] for name in names if name in options}

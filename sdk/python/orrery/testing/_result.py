@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, Literal, NamedTuple
 
@@ -25,6 +25,7 @@ class HandlerResult:
             arrives, and "continued" if the job has exceeded max_continuations.
         error: The exception that ended the handler. A StepError has the original exception as its cause.
             After a cancellation, it can also be a Failure of kind "cleanup_timeout" or "cleanup_skipped".
+            If a saga was not rolled back completely, it is a Failure of kind "saga_undecided" or "compensation_failed".
         logs: The lines from job.log and from the logging module, at level INFO and above.
         progress: Each update, as a dict with "percent" and "message", and possibly "step" and "steps".
         output: The values that the handler sent or yielded.
@@ -34,6 +35,7 @@ class HandlerResult:
             that step runs again.
         step_attempts: How often each step's function ran, by name.
         children: What the children of each invoke, map, race and detach did, by step name.
+            The compensation of the step "charge" is under "compensate: charge".
         sleeps: The duration of each durable sleep in seconds, by name.
         elapsed: The virtual time that has passed.
         replays: How often the handler was started again.
@@ -42,6 +44,7 @@ class HandlerResult:
         reported: The twin's state that the handler reported.
         warning: Why the result of a completed job was discarded. Reading `result` then raises Failure.
         failure_handler: What the task's on_failure function did, if it ran.
+        undone: The steps whose compensations have completed, in the order in which they ran.
     """
 
     outcome: OutcomeName
@@ -62,6 +65,7 @@ class HandlerResult:
     warning: str | None
     _value: Any
     failure_handler: HandlerResult | None = None
+    undone: list[str] = field(default_factory=list)
 
     @property
     def result(self) -> Any:

@@ -29,6 +29,25 @@ def encode_body(body: dict[str, Any]) -> bytes:
     return encoded
 
 
+def encode_compensation(submission: object) -> dict[str, Any]:
+    """Returns the body of a job that undoes a step. Raises TypeError or ValueError if it cannot be sent."""
+    body = _body_of(submission)
+    if "workflow" in body:
+        raise TypeError("a compensation cannot be a workflow; use a task that invokes the workflow")
+    return dict(_text.decode_json(encode_body(body)))
+
+
+def _body_of(submission: object) -> dict[str, Any]:
+    if not isinstance(submission, Submission):
+        raise TypeError(
+            f"expected a Submission, got {type(submission).__name__}; "
+            "use task.submission(...) or orrery.Submission(type, payload)"
+        )
+    body = submission.body()
+    _tracing.hooks.inject(body)
+    return body
+
+
 def _payload_size(body: dict[str, Any]) -> int:
     if "payload_bytes" in body:
         return len(base64.b64decode(body["payload_bytes"]))
@@ -51,14 +70,7 @@ class Children:
         self._inputs.add(COUNT_FIELD, len(self))
 
     def _add(self, submission: Submission) -> None:
-        if not isinstance(submission, Submission):
-            raise TypeError(
-                f"expected a Submission, got {type(submission).__name__}; "
-                "use task.submission(...) or orrery.Submission(type, payload)"
-            )
-        body = submission.body()
-        _tracing.hooks.inject(body)
-        encoded = encode_body(body)
+        encoded = encode_body(_body_of(submission))
         self._add_input(submission, _text.decode_json(encoded))
         self._bodies.append(encoded)
         self._decoders.append(submission._decode_result)

@@ -30,6 +30,7 @@ class Gate:
 
     def admitted(self, steps: Iterable[StepState]) -> list[StepState]:
         """Returns the steps that may start or be retried."""
+        steps = (step for step in steps if not step.parked)
         if self.must_cancel:
             # The cancellation waits for a shielded step, so that step starts even if it was deferred.
             return [step for step in steps if step.shielded or not step.has_effects or step.has_all_children]

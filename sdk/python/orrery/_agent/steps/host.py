@@ -24,6 +24,7 @@ class SuspensionDelays(NamedTuple):
 
 class Host(Protocol):
     message: Message  # the dispatch
+    build: str  # identifies the handler's code, or is empty
     received_at: float
     suspension_delays: SuspensionDelays
     step_acks: deque[Message]

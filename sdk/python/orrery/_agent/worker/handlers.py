@@ -16,6 +16,7 @@ from ...job import Attempt, BlockingJob, Job
 from ...outcomes import Stopped
 from ..steps.drivers import in_middleware
 from ..twin import encode_state
+from .build import build_of
 from .dispatch import J
 from .loops import thread_loop
 
@@ -28,6 +29,7 @@ _STOP_CHECK_INTERVAL = 0.05
 class Handler(NamedTuple):
     function: Function  # takes a Job if is_async, and otherwise a BlockingJob
     is_async: bool
+    build: str = ""
 
 
 def is_async(function: Function) -> bool:
@@ -38,6 +40,7 @@ def is_async(function: Function) -> bool:
 def build_handler(function: Function, middleware: Sequence[Function]) -> Handler:
     """Wraps a function in middleware, the first of which is outermost. Generators stream their values."""
     asynchronous = is_async(function)
+    build = build_of(function)
     if inspect.isasyncgenfunction(function) or inspect.isgeneratorfunction(function):
         function = functools.partial(_stream_async if asynchronous else _stream, function)
     if asynchronous and middleware:
@@ -51,7 +54,7 @@ def build_handler(function: Function, middleware: Sequence[Function]) -> Handler
             function = functools.partial(_wrap_in_blocking if asynchronous else _wrap_in_async, layer, function)
     if asynchronous and middleware:
         function = functools.partial(_call_marked, function, is_middleware=True)
-    return Handler(function, asynchronous)
+    return Handler(function, asynchronous, build)
 
 
 def build_twin_handler(function: Function) -> Handler:
