@@ -56,6 +56,7 @@ export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.j
 export { RunningJob, type FailedJob, type JobDetails, type Level } from "./agent/host/job.js";
 export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
 export { onError, onWorkerExit, useSentry } from "./agent/host/hooks.js";
+export type { SagaOptions } from "./agent/steps/effect.js";
 export { ChildError, JobCancelledError, NoSignalError, StepError } from "./agent/steps/errors.js";
 export type {
 	Cancellable,

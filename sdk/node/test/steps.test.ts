@@ -141,6 +141,7 @@ describe("runHandler", () => {
 					{ number: 2, name: "approval", kind: "wait", signal: "approved", result: 3 },
 				],
 				children: [],
+				undone: [],
 				sleeps: [{ name: "trial", duration: 86_400_000 }],
 				continuations: [],
 				replays: 2,

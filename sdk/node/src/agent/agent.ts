@@ -9,6 +9,7 @@ import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
 import { withTimeout } from "../timers.js";
+import { buildOfFunction } from "./build.js";
 import { Callbacks, encodeTwinState } from "./callbacks.js";
 import { createLeaseClock } from "./clock.js";
 import { entryFile, startThread } from "./entry-files.js";
@@ -62,6 +63,8 @@ interface Registration {
 	type: string;
 	/** A function, or the path of a module. */
 	handler: Handler | string;
+	/** A worker process determines the build of a module. */
+	build: string | undefined;
 	parse: Parser | undefined;
 	version: string | undefined;
 	pin: boolean | undefined;
@@ -169,6 +172,7 @@ export class Agent {
 		this.#handlers.push({
 			type,
 			handler: functionOrPath(handler as Handler | ModuleLocation),
+			build: typeof handler === "function" ? buildOfFunction(handler) : undefined,
 			parse: parse ?? taskParse,
 			version,
 			pin,
@@ -411,6 +415,7 @@ export class Agent {
 		const thread = startThread("core/main", config, [config.controlPort, hostPort]);
 		const host = new Host({ clock, port, write: (batch) => postWithBackpressure(port, config.unread, batch) });
 		host.handlers = handlers;
+		host.builds = new Map(this.#handlers.map(({ type, build }) => [type, build]));
 		this.#control.port1.on("message", (batch: string) => this.#core.receive(batch));
 
 		try {

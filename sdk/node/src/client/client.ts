@@ -418,6 +418,16 @@ export class Client {
 		return this.#api.update("POST", `${jobPath(id)}/retry`, options, { body });
 	}
 
+	/**
+	 * Rolls back the undecided saga of a failed job, or resumes a rollback whose compensation has failed. The
+	 * compensations run in the background, so wait for the job afterward.
+	 *
+	 * @throws {@link OrreryError} of kind "conflict" if the job has no such saga.
+	 */
+	async rollback(id: AnyID, options: UpdateOptions = {}): Promise<Job> {
+		return this.#api.update("POST", `${jobPath(id)}/rollback`, options);
+	}
+
 	/** Yields the jobs that match a filter, newest first, fetching pages as needed. */
 	list<P = unknown, R = unknown>(filter: JobFilter & ListOptions = {}): AsyncGenerator<Job<P, R>> {
 		return this.#api.paginate("/v1/jobs", "jobs", filter, jobQuery(filter));

@@ -35,6 +35,8 @@ export interface RunHandlerOptions<Payload = unknown> {
 	job?: Partial<Omit<JobDetails<Payload>, "payload">>;
 	/** The steps of earlier attempts, such as the `steps` of an earlier run. They do not run again. */
 	steps?: readonly RecordedStep[];
+	/** Whether the handler's code counts as changed each time the job resumes. Together with `steps`, it tests a deployment. */
+	codeChanged?: boolean;
 	/** The real or fake handlers of the job's descendants, as in `[[resize, resizeHandler], [workflow("review"), () => "approved"]]`. */
 	children?: readonly (readonly [ChildTarget<any, any>, Handler<any>])[];
 	/** The handler to run next if the job fails or times out. Its run is in `failureHandler`. */
@@ -81,8 +83,10 @@ export interface HandlerRun<Result = unknown> {
 	checkpoint?: Buffer;
 	/** The recorded steps, including those from the options. Continuing as new clears them. */
 	steps: RecordedStep[];
-	/** The children that the job created, in order. */
+	/** The children that the job created, in order. The compensation of the step "charge" has the step "compensate: charge". */
 	children: RecordedChild[];
+	/** The steps whose compensations have completed, in the order in which they ran. */
+	undone: string[];
 	/** The sleeps that have ended, with their durations in milliseconds. */
 	sleeps: { name: string; duration: number }[];
 	/** The payloads with which the job has continued as new. */

@@ -1,9 +1,13 @@
 import type { StepOutcome, StepWait } from "../agent/protocol.js";
-import type { RecordedStep } from "./handler-run.js";
+import type { HandlerRun, RecordedStep } from "./handler-run.js";
 import { earliest, type Simulation } from "./simulation.js";
 
 /** The parts of a child job that its parent uses. */
 export interface ChildJob {
+	readonly run: HandlerRun;
+	readonly hasEnded: boolean;
+	/** Whether it has a saga that is neither finished nor rolled back. */
+	readonly owesWork: boolean;
 	cancel(): void;
 }
 

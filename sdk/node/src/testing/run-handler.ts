@@ -28,6 +28,8 @@ const rejectRequest: Responder = ({ method, path }) => {
  * Children run one at a time, under the same rules. A child without a handler in `children` fails its
  * parent, unless it is detached. A cancelled child can clean up. Its parent does not wait for that, but
  * `runHandler` does.
+ *
+ * A saga is rolled back as on a node, and its compensations run as children. If one has no handler, `runHandler` rejects.
  */
 export function runHandler<Payload, Result>(
 	handler: Handler<Payload, Result>,
@@ -48,6 +50,7 @@ export async function runHandler<Payload, Result>(
 	checkOptions(options, [
 		"job",
 		"steps",
+		"codeChanged",
 		"children",
 		"onFailure",
 		"signals",
@@ -88,7 +91,8 @@ export async function runHandler<Payload, Result>(
 
 	const run = job.run as HandlerRun<Awaited<Result>>;
 	const { onFailure, children, parse, middleware } = options;
-	if (onFailure && (run.outcome === "failed" || run.outcome === "timed_out")) {
+	const owesRollback = run.error?.kind === "saga_undecided" || run.error?.kind === "compensation_failed";
+	if (onFailure && !owesRollback && (run.outcome === "failed" || run.outcome === "timed_out")) {
 		const { id = "1", queue = "default", metadata = {}, priority = 4, correlationId } = options.job ?? {};
 		const error = run.error && { kind: run.error.kind, message: run.error.message };
 		const failureOf = { id, state: run.outcome, error };

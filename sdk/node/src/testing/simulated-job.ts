@@ -18,6 +18,7 @@ import type { Retry } from "../types.js";
 import type { HandlerRun, RecordedChild, RunHandlerOptions } from "./handler-run.js";
 import type { ChildJob } from "./pending-step.js";
 import { copy, decodeValue, encodeValue, Recorder, renameErrors, renameFields } from "./recorder.js";
+import { rollBack } from "./rollback.js";
 import type { Process, Simulation } from "./simulation.js";
 import { StepStore, type StoreOwner } from "./step-store.js";
 
@@ -25,6 +26,7 @@ import { StepStore, type StoreOwner } from "./step-store.js";
 const environment: Environment = {
 	now: () => 0,
 	poll() {},
+	builds: new Map([["test", "current"]]),
 	gracePeriods: { sequential: 0, concurrent: 25, replay: 1000 },
 };
 
@@ -37,6 +39,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		output: [],
 		steps: [],
 		children: [],
+		undone: [],
 		sleeps: [],
 		continuations: [],
 		replays: 0,
@@ -62,6 +65,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	#cleanupTimeout: number | undefined;
 	/** When the job was asked to clean up. */
 	#cancelRequestedAt: number | undefined;
+	/** Whether the job was cancelled in a saga, without asking to clean up. */
+	#cancelledInSaga = false;
+	/** The rollback in progress, the child that it waits for, and the job's outcome afterward. */
+	#rollback: { steps: ReturnType<typeof rollBack>; child?: ChildJob; outcome: Outcome | undefined } | undefined;
 	#stopReason: StopReason | undefined;
 
 	constructor(
@@ -87,7 +94,15 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	}
 
 	get isCleaningUp(): boolean {
-		return this.#cancelRequestedAt !== undefined;
+		return this.#cancelRequestedAt !== undefined || this.#cancelledInSaga;
+	}
+
+	get hasEnded(): boolean {
+		return this.#finished && !["snoozed", "suspended", "continued"].includes(this.run.outcome);
+	}
+
+	get owesWork(): boolean {
+		return this.#store.sagas.steps.size > 0;
 	}
 
 	/** The timeout starts again when the cancellation is delivered. */
@@ -99,6 +114,9 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	}
 
 	dueAt(): number {
+		if (this.#rollback) {
+			return (this.#rollback.child?.hasEnded ?? true) ? 0 : Infinity;
+		}
 		if (this.#waits.length === 0 || this.#wokenByCancellation) {
 			return 0;
 		}
@@ -106,8 +124,12 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	}
 
 	async resume(): Promise<void> {
+		if (this.#rollback) {
+			this.#advanceRollback();
+			return;
+		}
 		if (this.#cleanupDeadline <= this.simulation.now) {
-			this.#finish({
+			this.#end({
 				outcome: "cancelled",
 				error: {
 					kind: "cleanup_timeout",
@@ -129,16 +151,27 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#wokenByCancellation = false;
 
 		const cancellationDelivered = this.#store.cancelledAt !== undefined;
-		if (this.#continuation && !cancellationDelivered) {
+		if (this.#cancelledInSaga && outcome?.outcome !== "completed") {
+			this.#end(stoppedOutcome("cancelled"));
+		} else if (this.#store.sagas.abandoned.size > 0) {
+			this.#beginRollback(undefined);
+		} else if (this.#continuation && !cancellationDelivered) {
 			this.#continueAsNew(this.#continuation);
 		} else if (outcome?.outcome !== "suspended") {
-			this.#finish(cancellationDelivered ? this.#outcomeOfCleanup(outcome) : outcome);
+			this.#end(cancellationDelivered ? this.#outcomeOfCleanup(outcome) : outcome);
 		} else if (this.run.replays >= (this.options.maxReplays ?? 1000)) {
 			this.#leave();
 		}
 	}
 
 	cancel(): void {
+		if (this.#cleanupTimeout === undefined && (this.owesWork || this.#cancelledInSaga)) {
+			// The handler may still be able to finish its block.
+			this.#cancelledInSaga = true;
+			this.#wokenByCancellation = true;
+			this.#current?.execution.handleStepAck({ cancel_requested: true });
+			return;
+		}
 		if (this.#cleanupTimeout === undefined) {
 			this.stop("cancelled");
 			return;
@@ -150,7 +183,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#cancelRequestedAt = this.simulation.now;
 		if (this.#current) {
 			this.#current.execution.handleStepAck({ cancel_requested: true });
-		} else if (this.#shielded) {
+		} else if (this.#shielded || this.#rollback) {
 			this.#wokenByCancellation = true;
 		} else if (this.dueAt() > this.simulation.now) {
 			this.#store.poll({ seen: this.#store.history.length, waits: this.#waits, cancel: true });
@@ -163,8 +196,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		const startsAborted = this.#attempts === 0 && !this.notifyParent;
 		if (this.#current) {
 			this.#current.execution.stop(reason);
-		} else if (!this.#finished && !startsAborted) {
-			this.#finish(stoppedOutcome(reason));
+		} else if (!this.#finished && !this.#rollback && !startsAborted) {
+			this.#end(stoppedOutcome(reason));
 		}
 	}
 
@@ -248,6 +281,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			payload: this.#payload.data,
 			payload_bytes: this.#payload.bytes,
 			checkpoint: checkpoint?.toString("base64"),
+			build: this.options.codeChanged ? "earlier" : "current",
 			cleanup_ms: this.#cleanupTimeout,
 			cancel_requested: this.isCleaningUp,
 		});
@@ -258,6 +292,16 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			return this.#store.handle(step);
 		}
 
+		if (step.saga?.action === "begin" && this.#cancelledInSaga) {
+			return { replay: true };
+		}
+		if (step.continue && this.owesWork) {
+			return { reason: "the job has an unfinished saga" };
+		}
+
+		if (step.saga) {
+			this.#store.sagas.handle(step.saga);
+		}
 		if (step.poll) {
 			this.#poll(step.poll);
 		}
@@ -328,6 +372,35 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			return { outcome: "failed", error: { ...failed.error!, step: failed.name, permanent: true } };
 		}
 		return endsCancelled ? stoppedOutcome("cancelled") : reported;
+	}
+
+	/** Gives the job its outcome, once its unfinished sagas are rolled back. */
+	#end(outcome: Outcome | undefined): void {
+		if (this.owesWork && outcome && outcome.outcome !== "snoozed") {
+			this.#beginRollback(outcome);
+		} else {
+			this.#finish(outcome);
+		}
+	}
+
+	#beginRollback(outcome: Outcome | undefined): void {
+		this.#rollback = { steps: rollBack(this.#store, outcome, this.run.undone), outcome };
+	}
+
+	#advanceRollback(): void {
+		const rollback = this.#rollback!;
+		const next = rollback.steps.next();
+		if (!next.done) {
+			rollback.child = next.value;
+			return;
+		}
+
+		this.#rollback = undefined;
+		if (next.value) {
+			this.#finish({ outcome: "failed", error: next.value });
+		} else if (rollback.outcome) {
+			this.#finish(rollback.outcome);
+		}
 	}
 
 	/** Ends the simulation of this job. */

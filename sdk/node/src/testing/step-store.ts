@@ -2,13 +2,14 @@ import type { Failure } from "../agent/outcomes.js";
 import type { Dispatch, Step, StepAck, StepChildren, StepOutcome, StepPoll, StepWait } from "../agent/protocol.js";
 import { cancellationOf } from "../agent/steps/errors.js";
 import { isRecordedNull, recordedNull } from "../agent/steps/results.js";
-import { parseResponse } from "../json.js";
+import { parseResponse, stringifyData } from "../json.js";
 import { camelCase } from "../names.js";
 import type { Retry } from "../types.js";
 import type { HandlerRun, RecordedChild, RecordedStep } from "./handler-run.js";
 import { PendingStep, type ChildJob } from "./pending-step.js";
 import { copy, renameErrors } from "./recorder.js";
 import { backoffDelay, isRetryable } from "./retry-policy.js";
+import { SagaLedger } from "./saga-ledger.js";
 import { earliest, type Simulation } from "./simulation.js";
 
 /** The backoff that is reported in place of the virtual one, in milliseconds. It is long enough to cause a suspension. */
@@ -44,6 +45,8 @@ export class StepStore {
 	readonly reported: RecordedStep[] = [];
 	/** When the job's cancellation was delivered. */
 	cancelledAt: number | undefined;
+	readonly sagas = new SagaLedger();
+	readonly #children = new Map<string, ChildJob[]>();
 	readonly #recorded = new Map<string, RecordedStep>();
 	/** The `after` of each step's first message. */
 	readonly #calledAfter = new Map<string, number>();
@@ -76,7 +79,8 @@ export class StepStore {
 			remaining_ms: dueAt > this.simulation.now ? reportedBackoff : 0,
 		}));
 		const open = waits.filter((name) => !this.#recorded.has(name));
-		return { steps: this.history, epoch, retries, waits: open, suspended_after: this.#suspendedAfter };
+		const sagas = this.sagas.dispatch();
+		return { steps: this.history, epoch, retries, waits: open, suspended_after: this.#suspendedAfter, ...sagas };
 	}
 
 	/** Returns when a step wakes a job that waits for it. */
@@ -105,6 +109,7 @@ export class StepStore {
 		if (children) {
 			return this.#addChildren(step, children);
 		}
+		this.sagas.noteReport(name, error);
 		if (error?.kind === "step_cancelled") {
 			return { outcome: this.#record({ name, error }) };
 		}
@@ -174,6 +179,35 @@ export class StepStore {
 		});
 	}
 
+	hasSucceeded(name: string): boolean {
+		return this.#recorded.has(name) && !this.#recorded.get(name)!.error;
+	}
+
+	childrenOf(name: string): ChildJob[] {
+		return this.#children.get(name) ?? [];
+	}
+
+	/** Discards a pending step, and cancels its children. */
+	stopWaiting(name: string): void {
+		this.#pending.delete(name);
+		this.childrenOf(name).forEach((child) => child.cancel());
+	}
+
+	/** Starts the job that undoes a step. */
+	startCompensation(undoneStep: string, body: unknown): ChildJob {
+		const name = `compensate: ${undoneStep}`;
+		const step = new PendingStep(this.simulation, { name, kind: "compensation" }, [], 1);
+		const child: RecordedChild = { step: name, ...(parseResponse(stringifyData(body)) as object) };
+		const job = this.owner.startChild(child, (outcome) => this.#endIfPending(step.finishChild(outcome)));
+		if (!job) {
+			throw new Error(`the compensation ${child.type} has no handler; add one to the children option of runHandler`);
+		}
+
+		this.owner.run.children.push(child);
+		this.#pending.set(name, step);
+		return job;
+	}
+
 	/** Cancels the unfinished children. */
 	close(): void {
 		const children = [...this.#pending.values()].flatMap((step) => step.children);
@@ -241,6 +275,7 @@ export class StepStore {
 	#beginChildStep(identity: RecordedStep, { count, waits = [], timeout_ms }: StepChildren): PendingStep {
 		const step = new PendingStep(this.simulation, identity, waits, count);
 		this.#pending.set(identity.name, step);
+		this.#children.set(identity.name, step.children);
 		if (timeout_ms) {
 			this.simulation.after(timeout_ms, () =>
 				this.#endIfPending({ ...identity, error: { kind: "timeout", message: "the step timed out" } }),

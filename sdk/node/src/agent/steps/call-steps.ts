@@ -7,6 +7,7 @@ import { requestBody } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { maxTimerDelay, sleep } from "../../timers.js";
 import { outcomeFromError } from "../outcomes.js";
+import { parseEffect, type Effect } from "./effect.js";
 import { cancelledByHandler, StepError } from "./errors.js";
 import { checkArguments, eitherSignal, supervise, type Supervisor } from "./function-step.js";
 import {
@@ -22,11 +23,14 @@ import { recordResult, restoreResult } from "./results.js";
 export async function stepInCall(
 	name: string,
 	fn: StepFunction,
-	options: StepOptions,
+	options: StepOptions & Effect,
 	stop: AbortSignal,
 	context: Supervisor,
 ): Promise<unknown> {
 	checkArguments(name, fn, options);
+	if (parseEffect(name, options).compensate) {
+		throw new Error("a call cannot compensate a step; submit a job instead");
+	}
 	requestBody("RetryPolicy", options.retry ?? {}); // rejects an unknown option
 	warnAboutOptions(
 		givenOptions(options, ["maxAttempts", "retry"]),

@@ -5,6 +5,7 @@ import { JobError } from "../outcomes.js";
 import { pollInterval, type ChildStepKind, type StepOutcome, type StepWait } from "../protocol.js";
 import { encodeChildren, pageAt } from "./children.js";
 import { checkDigest, digestOf, isForeign } from "./digest.js";
+import { effectOptions, parseEffect, type Effect } from "./effect.js";
 import { ChildError, diverged } from "./errors.js";
 import type { Operation, Pause, Send } from "./open-step.js";
 import {
@@ -21,6 +22,7 @@ import {
 abstract class ChildStep implements Operation {
 	abstract readonly kind: ChildStepKind;
 	readonly cancel: AbortSignal | undefined;
+	readonly effect: Effect | undefined;
 	/** The signals and timers of a race. */
 	protected waits: StepWait[] | undefined;
 	/** The values that the digest covers in addition to the children. */
@@ -35,9 +37,11 @@ abstract class ChildStep implements Operation {
 	constructor(
 		protected readonly name: string,
 		private readonly children: readonly Child[],
-		private readonly options: ChildStepOptions = {},
+		private readonly options: ChildStepOptions & Effect = {},
 	) {
+		const effect = parseEffect(name, options);
 		this.cancel = options.signal;
+		this.effect = children.length > 0 ? effect : undefined;
 		this.#timeout = parseTimeout(options.timeout);
 	}
 
@@ -97,14 +101,15 @@ abstract class ChildStep implements Operation {
 export class InvokeStep extends ChildStep {
 	readonly kind = "invoke";
 
-	constructor(name: string, child: Child, options: ChildStepOptions = {}) {
-		checkOptions(options, ["timeout", "job", "signal"]);
+	constructor(name: string, child: Child, options: ChildStepOptions & Effect = {}) {
+		checkOptions(options, ["timeout", "job", "signal", ...effectOptions]);
 		super(name, [child], options);
 	}
 }
 
 export class DetachStep extends ChildStep {
 	readonly kind = "detach";
+	override readonly effect = undefined;
 
 	override decode(outcome: StepOutcome): string {
 		const id = super.decode(outcome);
@@ -116,8 +121,8 @@ export class MapStep extends ChildStep {
 	readonly kind = "map";
 	readonly #outcomes: StepOutcome[] = [];
 
-	constructor(name: string, children: readonly Child[], options: MapOptions = {}) {
-		checkOptions(options, ["timeout", "job", "settled", "signal"]);
+	constructor(name: string, children: readonly Child[], options: MapOptions & Effect = {}) {
+		checkOptions(options, ["timeout", "job", "settled", "signal", ...effectOptions]);
 		super(name, children, options);
 		this.shape = { count: children.length };
 		this.settled = options.settled ?? false;

@@ -27,9 +27,7 @@ export async function encodeChildren(
 		try {
 			const payload: unknown = parseData(encodeData(child.payload) ?? "null");
 			const { body, type } = await encodeChild(child, shared);
-			if (Buffer.byteLength(body) > maxChildBytes) {
-				throw new RangeError(`it is too large; a payload can have ${maxPayloadBytes} bytes`);
-			}
+			checkSize(body);
 			inputs.push({ type, payload });
 			bodies.push(body);
 		} catch (cause) {
@@ -40,6 +38,26 @@ export async function encodeChildren(
 		}
 	}
 	return { bodies, inputs };
+}
+
+/** Returns the body of a job that undoes a step. Rejects if it is invalid. */
+export async function encodeCompensation(child: Child | undefined): Promise<unknown> {
+	if (!child?.target) {
+		throw new TypeError("compensate must return child(task, payload)");
+	}
+	if (typeof child.target !== "string" && "workflow" in child.target) {
+		throw new TypeError("a compensation cannot be a workflow; use a task that invokes the workflow");
+	}
+
+	const { body } = await encodeChild(child, undefined);
+	checkSize(body);
+	return parseData(body);
+}
+
+function checkSize(body: string): void {
+	if (Buffer.byteLength(body) > maxChildBytes) {
+		throw new RangeError(`it is too large; a payload can have ${maxPayloadBytes} bytes`);
+	}
 }
 
 async function encodeChild(child: Child, shared: JobOptions | undefined): Promise<{ body: string; type: string }> {

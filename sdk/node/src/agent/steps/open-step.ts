@@ -1,6 +1,8 @@
 import { performance } from "../../real-time.js";
 import type { Step, StepAck, StepKind, StepOutcome } from "../protocol.js";
+import type { Block } from "./block.js";
 import type { Callers } from "./callers.js";
+import type { Compensation, Effect } from "./effect.js";
 import type { RecordedError } from "./errors.js";
 import { isTimeoutSignal } from "./timeout-signal.js";
 
@@ -41,6 +43,10 @@ export interface Operation {
 	readonly cancel?: AbortSignal | undefined;
 	/** The pause before the first `advance`. The default is "ready". */
 	readonly firstPause?: Pause | undefined;
+	/** Set if the step calls a function or awaits children, whose work a saga may have to undo. */
+	readonly effect?: Effect | undefined;
+	/** The number of a function's next attempt. */
+	readonly nextAttempt?: number;
 	/** Runs first, even if the step is recorded. */
 	prepare?(): Promise<void>;
 	/** Does the next piece of work. The returned pause applies unless the step then has an outcome. */
@@ -63,6 +69,10 @@ export class OpenStep {
 	error: RecordedError | undefined;
 	/** Whether any code has awaited the step's promise or attached a callback. */
 	used = false;
+	/** Whether this attempt has begun the step in its saga block. */
+	hasBegun = false;
+	/** The compensation of an `always` step, which is built without a result. */
+	earlyCompensation: Compensation | undefined;
 	/** Determined early, because `AbortSignal.any` holds its sources weakly. */
 	readonly #hasTimeoutSignal: boolean;
 	#paused: { resolve(): void; reject(reason: unknown): void } | undefined;
@@ -74,6 +84,7 @@ export class OpenStep {
 		readonly shielded: boolean,
 		/** The highest number of an outcome that the handler had received when it called the step. */
 		readonly after: number,
+		readonly block: Block | undefined,
 	) {
 		this.#hasTimeoutSignal = isTimeoutSignal(operation.cancel);
 	}
@@ -91,10 +102,20 @@ export class OpenStep {
 		return this.operation.cancel?.aborted ?? false;
 	}
 
+	/** Whether the step can never start, because its saga block was rolled back. */
+	get parked(): boolean {
+		return this.block?.rolledBack === true && !this.outcome;
+	}
+
+	/** Whether the step must end without an outcome, because an error has left its saga block. */
+	get isOrphan(): boolean {
+		return this.block?.state === "left" && !this.outcome && !this.active;
+	}
+
 	/** Whether the failures of other steps wait for this one. */
 	get delaysFailures(): boolean {
 		const { kind } = this.operation;
-		return kind === "step" || kind === "invoke" || kind === "map";
+		return (kind === "step" || kind === "invoke" || kind === "map") && !this.parked;
 	}
 
 	/** Whether the step may start, or run again, while the job's cancellation is undelivered. */

@@ -3,6 +3,7 @@ import { clearTimeout, performance, setImmediate, setTimeout } from "../../real-
 import { maxTimerDelay } from "../../timers.js";
 import { JobError, outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
+import type { Block } from "./block.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
 import {
@@ -43,7 +44,7 @@ type State =
 	| { phase: "running" }
 	| { phase: "returned"; ending: Ending; continuation?: Continuation }
 	| { phase: "unwinding"; request: Step; until: number }
-	| { phase: "ending"; ending: Ending }
+	| { phase: "ending"; ending: Ending; lastRequests: Step[] }
 	| { phase: "closed" };
 
 interface Continuation {
@@ -63,6 +64,12 @@ export class Scheduler {
 	readonly failures = new Failures();
 	/** The highest number of an outcome that the handler has received. */
 	delivered = 0;
+	/** Whether the handler receives the job's cancellation. */
+	allowsCleanup: boolean;
+	/** Whether an error has left a saga block. */
+	hasLeftBlock = false;
+	/** The blocks that an error has left, and that must be rolled back before the handler goes on. */
+	readonly owedRollbacks: Block[] = [];
 	readonly #history: History;
 	readonly #poller: Poller;
 	readonly #policy: SuspensionPolicy;
@@ -87,11 +94,12 @@ export class Scheduler {
 		private readonly context: AttemptContext,
 	) {
 		this.channel = new Channel((step) => context.sendStep(step));
-		this.replay = new Replay(dispatch, context.gracePeriods?.concurrent);
+		this.replay = new Replay(dispatch, context.build, context.gracePeriods?.concurrent);
 		this.#history = new History(this.channel);
 		this.#poller = new Poller(this.channel, this.wake);
 		this.#policy = new SuspensionPolicy(this.replay, context.timeoutAt, context.gracePeriods);
 		this.#cancelRequested = dispatch.cancel_requested ?? false;
+		this.allowsCleanup = Boolean(dispatch.cleanup_ms);
 	}
 
 	get phase(): State["phase"] {
@@ -189,13 +197,24 @@ export class Scheduler {
 	async configure(request: Step): Promise<void> {
 		this.#configuring++;
 		this.wake();
-		await this.channel.send(request);
+		await this.sendUnlessEnding(request);
+		this.#policy.noteActivity(this.#open.size);
 		this.wake();
 
-		if (this.context.stopCause || this.phase === "ending" || this.phase === "closed") {
+		if (this.#isEnding) {
 			return never();
 		}
 		this.#configuring--;
+	}
+
+	/** Sends a request about the whole job, unless the attempt is ending once the earlier ones are acknowledged. */
+	sendUnlessEnding(request: Step): Promise<StepAck | undefined> {
+		let wasSent = false;
+		return this.channel.send(request, () => (wasSent ||= !this.#isEnding));
+	}
+
+	get #isEnding(): boolean {
+		return this.context.stopCause !== undefined || this.phase === "ending" || this.phase === "closed";
 	}
 
 	handleAck(ack: StepAck): void {
@@ -262,21 +281,40 @@ export class Scheduler {
 	#checkRenamed(step: OpenStep): void {
 		const bypassed = this.replay.bypassedBy(step);
 		if (bypassed) {
-			const message = `the job was suspended ${bypassed}, but the handler reaches the new step "${step.name}" first; if you renamed or added a step, restore the code and retry the job, or run the new step with "orrery job retry ${this.dispatch.job} --use-recorded"; otherwise, a parallel branch may have failed outside a step`;
+			const cause = this.replay.codeChanged ? "the code has changed since the job stopped" : "the job was suspended";
+			const message = `${cause} ${bypassed}, but the handler reaches the new step "${step.name}" first; if you renamed or added a step, restore the code and retry the job, or run the new step with "orrery job retry ${this.dispatch.job} --use-recorded"; otherwise, a parallel branch may have failed outside a step`;
 			// A step that follows a later outcome is expected to be new. The branch that is missing may have failed
 			// outside a step, so another attempt can succeed.
-			const permanent = step.after <= (this.dispatch.suspended_after ?? 0);
+			const permanent = step.after <= this.replay.protectedCount;
 			this.end(failedWith(new JobError(message, { kind: "diverged", permanent }), step.name));
 		}
 	}
 
 	/** Fixes the attempt's outcome, unless it is fixed already. */
-	end(ending: Ending): void {
+	end(ending: Ending, lastRequests: Step[] = []): void {
 		if (this.phase !== "ending" && this.phase !== "closed") {
 			const { stopCause } = this.context;
-			this.#state = { phase: "ending", ending: stopCause ? stopped(stopCause) : ending };
+			this.#state = { phase: "ending", ending: stopCause ? stopped(stopCause) : ending, lastRequests };
 		}
 		this.wake();
+	}
+
+	/** Ends the attempt if the cluster must roll back a block before it replays the handler. Reports whether it has. */
+	#rollBackIfOwed(): boolean {
+		const isOwed = this.owedRollbacks.length > 0 && (this.phase === "running" || this.isContinuing);
+		if (isOwed) {
+			const requests = this.owedRollbacks.map((block) => block.request("abandon"));
+			this.end(replayed(), requests);
+		}
+		return isOwed;
+	}
+
+	/** Ends the steps of left blocks without recording that, because a retry of the job may continue those blocks. */
+	#rejectOrphans(): void {
+		for (const step of [...this.#open.values()].filter(({ isOrphan }) => isOrphan)) {
+			const message = `an error has left its saga "${step.block!.name}"`;
+			this.#queueDelivery(step, { name: step.name, error: { kind: "step_cancelled", message } });
+		}
 	}
 
 	#record(outcome: StepOutcome): void {
@@ -308,12 +346,15 @@ export class Scheduler {
 		}
 
 		this.context.checkStopped();
+		if (this.hasLeftBlock) {
+			this.#rejectOrphans();
+		}
 		const [next] = this.#ended;
 		const failure = this.failures.due(this.phase === "returned" ? this.#liveSteps() : this.openSteps());
 		this.replay.advance((failure ?? next)?.number);
 
 		if (this.#state.phase === "ending") {
-			this.#drain(this.#state.ending);
+			this.#drain(this.#state.ending, this.#state.lastRequests);
 		} else if (this.#state.phase === "unwinding") {
 			this.#awaitReturn(this.#state.request, this.#state.until);
 		} else if (failure && !this.context.stopCause) {
@@ -340,6 +381,9 @@ export class Scheduler {
 			void this.#close(ending);
 			return;
 		}
+		if (this.#rollBackIfOwed()) {
+			return;
+		}
 
 		const now = performance.now();
 		this.#state = {
@@ -353,7 +397,7 @@ export class Scheduler {
 
 	#awaitReturn(request: Step, until: number): void {
 		if (this.#handlerSettled || performance.now() >= until) {
-			void this.#close(replayed(), request);
+			void this.#close(replayed(), [request]);
 		} else {
 			this.#wakeAt(until);
 		}
@@ -455,12 +499,11 @@ export class Scheduler {
 		return this.#cancelling && !steps.some(isShielded);
 	}
 
-	/** Reports whether a step is new although the handler has not reached `replay.mustReach` or a step that it bypasses. */
+	/** Reports whether a step is new although the handler has not reached `replay.mustReach` or a step that it bypasses, or is parked. */
 	#mayDiverge(step: OpenStep): boolean {
 		const { replay } = this;
-		return (
-			!step.outcome && !replay.wasStarted(step.name) && (replay.mustReach ?? replay.bypassedBy(step)) !== undefined
-		);
+		const isNew = !step.outcome && !replay.wasStarted(step.name);
+		return step.parked || (isNew && (replay.mustReach ?? replay.bypassedBy(step)) !== undefined);
 	}
 
 	/** Resumes the steps that are due, and returns when the next one is. */
@@ -472,6 +515,9 @@ export class Scheduler {
 			if (startAt > now) {
 				nextAt = Math.min(nextAt, startAt);
 				continue;
+			}
+			if (!step.cancelled && this.#rollBackIfOwed()) {
+				return Infinity;
 			}
 
 			step.resume();
@@ -519,14 +565,21 @@ export class Scheduler {
 			return blockedAt;
 		}
 
+		if (this.#cancelling && !this.allowsCleanup) {
+			this.end(replayed()); // the cluster rolls back, and the handler sees nothing
+			return Infinity;
+		}
 		if (this.#isCancellationDue(steps)) {
 			return this.#poller.update({ seen: this.#history.length, waits: namesOf(steps), cancel: true }, true);
 		}
 		const held = steps.find((step) => this.#mayDiverge(step));
-		if (held) {
+		if (held?.parked) {
+			this.#rollBackIfOwed();
+			this.end(failed(diverged(held.block!.describeDivergence()), held.name));
+		} else if (held) {
 			this.#checkReached();
 			this.#checkRenamed(held);
-		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(runnable)) {
+		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(runnable) && !this.#rollBackIfOwed()) {
 			this.#suspend(steps, runnable);
 		}
 		return Infinity;
@@ -555,22 +608,25 @@ export class Scheduler {
 	}
 
 	/** Closes an ending attempt once none of its functions is running. */
-	#drain(ending: Ending): void {
+	#drain(ending: Ending, lastRequests: Step[]): void {
 		const steps = [...this.#open.values(), ...this.failures.withheld];
 		if (steps.some(({ phase }) => phase === "running")) {
 			// A running function may be awaiting another step's promise, which an ending attempt never settles.
 			// Reject the paused steps after a while, so that such a function cannot hold the slot forever.
 			this.#timer = setTimeout(() => steps.forEach((step) => step.interrupt(ending.error)), deadlockTimeout);
 		} else {
-			void this.#close(ending);
+			void this.#close(ending, lastRequests);
 		}
 	}
 
-	async #close(ending: Ending, lastRequest?: Step): Promise<void> {
+	async #close(ending: Ending, lastRequests: Step[] = []): Promise<void> {
 		this.#state = { phase: "closed" };
 		this.#cancelSignals.forEach((signal) => signal.removeEventListener("abort", this.wake));
 		this.replay.end();
-		const override = lastRequest && (await this.#sendLast(lastRequest));
+		let override: Ending | undefined;
+		for (const request of lastRequests) {
+			override ??= await this.#sendLast(request);
+		}
 		this.channel.close();
 		this.context.end(override ?? ending);
 	}

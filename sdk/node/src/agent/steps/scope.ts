@@ -31,3 +31,13 @@ const shieldedAttempt = new AsyncLocalStorage<symbol>();
 export const withShield = <T>(attempt: symbol, fn: () => T): T => shieldedAttempt.run(attempt, fn);
 
 export const isInShield = (attempt: symbol): boolean => shieldedAttempt.getStore() === attempt;
+
+const currentBlock = new AsyncLocalStorage<{ attempt: symbol; name: string }>();
+
+/** Runs a function whose steps belong to the named saga block of `attempt`. */
+export const withBlock = <T>(attempt: symbol, name: string, fn: () => T): T => currentBlock.run({ attempt, name }, fn);
+
+export function enclosingBlock(attempt: symbol): string | undefined {
+	const block = currentBlock.getStore();
+	return block?.attempt === attempt ? block.name : undefined;
+}

@@ -60,7 +60,7 @@ export class SuspensionPolicy {
 
 	#gracePeriod(steps: readonly OpenStep[]): number {
 		const { hasUnreachedWaits, hasUnreachedOutcomes } = this.replay;
-		if (steps.some((step) => step.phase === "ready" && this.replay.bypassedBy(step))) {
+		if (steps.some((step) => step.parked || (step.phase === "ready" && this.replay.bypassedBy(step)))) {
 			// A handler without branches cannot reach the bypassed step while it awaits a new one, so it is about to fail.
 			return this.#concurrent || this.replay.hasReachedWait ? this.periods.replay : this.periods.concurrent;
 		}

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { MessageChannel } from "node:worker_threads";
 
+import { buildOfModule } from "../build.js";
 import { createLeaseClock } from "../clock.js";
 import { startThread } from "../entry-files.js";
 import { compose, loadMiddleware, loadModule, type Handler } from "../host/handlers.js";
@@ -132,6 +133,7 @@ function reportCrash(host: Host, error: unknown): void {
 async function loadHandlers(host: Host, modules: Modules): Promise<void> {
 	const middleware = await loadMiddleware(modules.middleware);
 	for (const { type, path, needsParse } of modules.handlers) {
+		host.builds.set(type, buildOfModule(path));
 		const { default: handler, parse } = await loadModule<Handler>(path);
 		if ((needsParse || parse !== undefined) && typeof parse !== "function") {
 			throw new Error(
