@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"time"
@@ -27,6 +29,8 @@ type childStep[Out any] struct {
 	// request is the template for each page of children, so its Jobs field stays empty. Its Offset is the
 	// number of children that the cluster has created.
 	request wire.StepChildren
+	// optionErr describes an invalid option.
+	optionErr error
 }
 
 // beginChildStep claims the step's name. If it succeeds, the caller must call finish.
@@ -44,9 +48,19 @@ func beginChildStep[Out any](
 	}
 	s := &childStep[Out]{stepCall: c, children: children, request: wire.StepChildren{Kind: kind}}
 	for _, o := range options {
-		s.request.TimeoutMillis = o.timeoutMillis
+		s.request.TimeoutMillis = cmp.Or(o.timeoutMillis, s.request.TimeoutMillis)
+		s.saga.effect = s.saga.effect.merge(o.effect)
+		s.optionErr = cmp.Or(o.err, s.optionErr)
 	}
 	return s, nil
+}
+
+// checkOptions fails the job unless the options suit a step that returns the given type.
+func (s *childStep[Out]) checkOptions(resultType reflect.Type) error {
+	if err := cmp.Or(s.optionErr, s.saga.effect.check(resultType, s.saga.block)); err != nil {
+		return s.failJob(invalidOptionFormat, s.name, err)
+	}
+	return nil
 }
 
 // run creates the children that do not exist yet, and waits for the step's outcome. It returns that outcome
@@ -83,6 +97,11 @@ func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 
 // advance sends the next page, and then waits unless another page can follow immediately.
 func (s *childStep[Out]) advance() {
+	mustBegin := s.startsWork && s.kind != job.StepDetach && !s.saga.hasBegun
+	if mustBegin && !s.beginInSaga(0) {
+		return
+	}
+
 	ack := s.sendPage()
 	if ack == nil {
 		return

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -9,12 +10,16 @@ import (
 )
 
 // StepOption is an option for [Invoke], [Map] and [MapSettled].
-type StepOption struct{ timeoutMillis int64 }
+type StepOption struct {
+	timeoutMillis int64
+	effect        stepEffect
+	err           error
+}
 
 // StepTimeout limits the whole step to d, including the time that its children spend in queues and
 // retries. The cluster then cancels the children, and the step returns a [*ChildError]. The deadline
 // is recorded when the handler first reaches the step. By default, there is no limit. For [Step], use [Timeout].
-func StepTimeout(d time.Duration) StepOption { return StepOption{max(1, ceilMillis(d))} }
+func StepTimeout(d time.Duration) StepOption { return StepOption{timeoutMillis: max(1, ceilMillis(d))} }
 
 // Workflow returns a child that runs the latest version of the named workflow. Its result is the run's output.
 func Workflow[Out any](name string, input any) task.Child[Out] {
@@ -61,15 +66,7 @@ func Detach[Out any](ctx context.Context, name string, child task.Child[Out]) (j
 //
 // Every replay must pass the same children in the same order, so sort those that come from a Go map.
 func Map[Out any](ctx context.Context, name string, children []task.Child[Out], options ...StepOption) ([]Out, error) {
-	settled, err := runMap(ctx, name, false, children, options)
-	if err != nil {
-		return nil, err
-	}
-	results := make([]Out, len(settled))
-	for i := range settled {
-		results[i] = settled[i].Value
-	}
-	return results, nil
+	return runMap(ctx, name, false, children, options, func(child Settled[Out]) Out { return child.Value })
 }
 
 // Settled is the outcome of one child of [MapSettled].
@@ -83,7 +80,7 @@ type Settled[Out any] struct {
 // MapSettled is like [Map], but returns the outcome of every child, including those that failed. It
 // returns a [*ChildError] itself only if the step times out.
 func MapSettled[Out any](ctx context.Context, name string, children []task.Child[Out], options ...StepOption) ([]Settled[Out], error) {
-	return runMap(ctx, name, true, children, options)
+	return runMap(ctx, name, true, children, options, func(child Settled[Out]) Settled[Out] { return child })
 }
 
 func runSingleResult[R, Out any](
@@ -95,6 +92,9 @@ func runSingleResult[R, Out any](
 		return zero, err
 	}
 	defer step.finish()
+	if err := step.checkOptions(reflect.TypeFor[R]()); err != nil {
+		return zero, err
+	}
 
 	outcome, err := step.run()
 	if err != nil {
@@ -104,18 +104,24 @@ func runSingleResult[R, Out any](
 	if err := step.decodeResult(outcome, &result); err != nil {
 		return zero, err
 	}
+	if !step.storeCompensation(result) {
+		return zero, step.steps.awaitEnd()
+	}
 	return result, nil
 }
 
 // runMap implements Map and MapSettled. Unless settled is true, the first failure of a child is an error.
-func runMap[Out any](
-	ctx context.Context, name string, settled bool, children []task.Child[Out], options []StepOption,
-) ([]Settled[Out], error) {
+func runMap[Out, R any](
+	ctx context.Context, name string, settled bool, children []task.Child[Out], options []StepOption, convert func(Settled[Out]) R,
+) ([]R, error) {
 	step, err := beginChildStep(ctx, name, job.StepMap, children, options)
 	if err != nil {
 		return nil, err
 	}
 	defer step.finish()
+	if err := step.checkOptions(reflect.TypeFor[[]R]()); err != nil {
+		return nil, err
+	}
 
 	step.settled = settled
 	outcome, err := step.run()
@@ -132,14 +138,18 @@ func runMap[Out any](
 		return nil, err
 	}
 
-	results := make([]Settled[Out], len(outcomes))
+	results := make([]R, len(outcomes))
 	for i := range results {
-		child := &outcomes[i]
-		if child.Error != nil {
-			results[i].Err = newChildError(name, child)
-		} else if err := step.decodeResult(child, &results[i].Value); err != nil {
+		var result Settled[Out]
+		if child := &outcomes[i]; child.Error != nil {
+			result.Err = newChildError(name, child)
+		} else if err := step.decodeResult(child, &result.Value); err != nil {
 			return nil, err
 		}
+		results[i] = convert(result)
+	}
+	if !step.storeCompensation(results) {
+		return nil, step.steps.awaitEnd()
 	}
 	return results, nil
 }

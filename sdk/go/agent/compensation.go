@@ -31,6 +31,7 @@ func (c *stepCall) awaitPredecessors() {
 		c.setPhase(stepDeferred, time.Time{})
 		select {
 		case <-earlier.ended:
+		case <-earlier.saga.block.whenLeft(): // it may never end, and the block's rollback waits for its function
 		case <-c.ended:
 		case <-c.ctx.Done():
 		case <-c.steps.at.ctx.Done():

@@ -76,7 +76,7 @@ func (s *stepState) beginContinuation() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checkMustReach()
-	if s.isFinishing {
+	if s.isFinishing || s.rollBackIfOwed() {
 		return false
 	}
 

@@ -62,8 +62,9 @@
 // [RawJob.Checkpoint] saves progress, so that a retry can resume where the previous attempt stopped.
 // [Step] retries a function and records its final outcome. [Sleep], [WaitFor] and [Race] suspend a job
 // without occupying a slot, and the handler is later replayed from the beginning with the recorded
-// outcomes. [Invoke], [Map] and [Detach] run child jobs, which you define with package task. [AllowCleanup] lets
-// a cancelled job compensate, and [Job.ContinueAsNew] lets a job run forever.
+// outcomes. [Invoke], [Map] and [Detach] run child jobs, which you define with package task. [Saga] undoes
+// the steps of a job that fails or is cancelled. [AllowCleanup] lets a cancelled job run more steps, and
+// [Job.ContinueAsNew] lets a job run forever.
 //
 // # Middleware
 //

@@ -46,6 +46,7 @@ type stepCall struct {
 	heldBelow int
 	// ended is closed when an outcome arrives.
 	ended chan struct{}
+	saga  sagaMember
 
 	// The following fields are guarded by steps.mu.
 	outcome *wire.CompletedStep
@@ -79,8 +80,14 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 		if outcome == nil && !isAbandoned {
 			s.endIfStopped()
 		}
-		mustEnd := s.end.err != nil || isAbandoned
+		block := c.saga.block
+		isOrphan := block != nil && block.isLeft
+		isRolledBack := block != nil && block.isRolledBack
 		mustPark := c.mustPark()
+		if outcome == nil && !isAbandoned && !isOrphan && !isRolledBack && !isCancelled && !mustPark {
+			c.prepareToStart()
+		}
+		mustEnd := s.end.err != nil || isAbandoned
 		s.mu.Unlock()
 
 		switch {
@@ -88,14 +95,27 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 			return nil, s.awaitEnd()
 		case outcome != nil:
 			return c.deliver(outcome)
+		case isOrphan:
+			return nil, c.orphanError()
 		case isCancelled:
 			c.recordCancellation()
 		case mustPark:
 			c.park()
+		case isRolledBack:
+			c.awaitBlockError()
 		default:
 			advance()
 		}
 	}
+}
+
+// prepareToStart does what the job's sagas require before a step starts or continues, which may end the attempt.
+// The caller holds steps.mu.
+func (c *stepCall) prepareToStart() {
+	if !c.steps.isFinishing && c.steps.rollBackIfOwed() {
+		return
+	}
+	c.restoreCompensations()
 }
 
 // isLeftBehind reports whether the attempt can end without this step's outcome. The caller holds steps.mu.
@@ -186,6 +206,7 @@ func (c *stepCall) identify(m wire.Step) wire.Step {
 		m.After = c.after
 	}
 	m.Digest = c.digest
+	m.Build = executableBuild
 	return m
 }
 
@@ -214,12 +235,13 @@ func (c *stepCall) setPhase(phase stepPhase, wakeAt time.Time) {
 	}
 }
 
-// wait blocks until the step has an outcome, a context ends or the timer fires. The timer may be nil.
+// wait blocks until the step has an outcome, a context or its saga ends, or the timer fires. The timer may be nil.
 func (c *stepCall) wait(timer <-chan time.Time) {
 	select {
 	case <-c.ended:
 	case <-c.ctx.Done():
 	case <-c.steps.at.ctx.Done():
+	case <-c.saga.block.whenLeft():
 	case <-timer:
 	}
 }
@@ -233,6 +255,9 @@ func (c *stepCall) finish() {
 	s := c.steps
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if c.saga.release != nil {
+		c.saga.release()
+	}
 	delete(s.calls, c.name)
 	s.noteProgress()
 	if c.outcome != nil {

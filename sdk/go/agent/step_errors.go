@@ -86,8 +86,12 @@ func failedAt(step string, err error) error { return &attributedError{Permanent(
 
 // divergedAt reports that the handler no longer matches the record of a step. The message follows its name.
 func divergedAt(step, format string, args ...any) error {
-	message := fmt.Sprintf("step %q ", step) + fmt.Sprintf(format, args...)
-	return failedAt(step, &Error{Kind: job.DivergedKind, Message: message})
+	return divergence(step, "step %q %s", step, fmt.Sprintf(format, args...))
+}
+
+// divergence is like divergedAt, but takes the whole message.
+func divergence(step, format string, args ...any) error {
+	return failedAt(step, &Error{Kind: job.DivergedKind, Message: fmt.Sprintf(format, args...)})
 }
 
 // recordedError converts a failed outcome to the error that the handler receives.

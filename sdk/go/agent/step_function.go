@@ -21,6 +21,8 @@ type functionStep struct {
 	// call runs the user's function, and decode stores a result as the value that Step returns.
 	call   func(context.Context) (any, error)
 	decode func(job.JSON) error
+	// decoded returns that value.
+	decoded func() any
 
 	options         RetryOption
 	attempts, epoch int
@@ -33,6 +35,7 @@ type functionStep struct {
 
 func newFunctionStep(call *stepCall, options RetryOption) *functionStep {
 	dispatch := call.steps.dispatch
+	call.saga.effect = options.effect
 	f := &functionStep{stepCall: call, options: options, epoch: dispatch.Epoch}
 	for _, retry := range dispatch.StepRetries {
 		if retry.Name == call.name {
@@ -76,6 +79,9 @@ func (f *functionStep) run() error {
 	if err := f.decode(result); err != nil {
 		return f.failJob("the result of step %q %w", f.name, err)
 	}
+	if isReplayed := f.result == nil; isReplayed && !f.storeCompensation(f.decoded()) {
+		return f.steps.awaitEnd()
+	}
 	return nil
 }
 
@@ -91,11 +97,15 @@ func (f *functionStep) advance() {
 		return
 	}
 	defer f.steps.releaseHold()
+	if !f.beginInSaga(f.attempts + 1) {
+		return
+	}
 
 	f.attempts++
 	start := time.Now()
 	value, err := f.callFunction()
 	report := wire.Step{Attempt: f.attempts, RunMillis: time.Since(start).Milliseconds()}
+	f.acceptInterruption(err)
 	switch {
 	case err == nil:
 		f.reportSuccess(report, value)
@@ -128,6 +138,14 @@ func (f *functionStep) callFunction() (out any, err error) {
 func (f *functionStep) reportSuccess(report wire.Step, value any) {
 	f.result = f.encode(value)
 	report.Result = f.result
+
+	// The compensation is stored first, so that no recorded step lacks it. If that fails, the result is still
+	// reported, so that the work is not repeated.
+	if discardReason(f.result) == "" {
+		value = f.decoded()
+	}
+	f.storeCompensation(value)
+
 	ack := f.send(report)
 	if ack == nil {
 		ack = f.sendAfterStop(report)

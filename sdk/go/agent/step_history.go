@@ -76,6 +76,11 @@ type numberSet struct {
 
 func (s *numberSet) add(n int) {
 	s.highest = max(s.highest, n)
+	s.skip(n)
+}
+
+// skip is like add, but n does not count as the highest number.
+func (s *numberSet) skip(n int) {
 	if n > s.prefix+1 {
 		if s.beyond == nil {
 			s.beyond = make(map[int]bool)

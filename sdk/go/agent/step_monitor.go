@@ -103,6 +103,9 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 	isPollDue := !now.Before(pollAt)
 	hasSentCancel := m.polledCancel && m.polledVersion == m.version
 	switch {
+	case isIdle && s.isCancelling() && s.cleanupMillis == 0:
+		s.endLocked(ErrSuspended) // the cluster rolls back, and the handler sees no cancellation
+		return nil, time.Time{}
 	case isIdle && mustCancel && (isPollDue || !hasSentCancel):
 		for _, c := range blocked.calls {
 			c.inCancelPoll = true
@@ -124,6 +127,9 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 // suspend ends the attempt, so that the job waits for its blocked steps without a slot. The caller holds steps.mu.
 func (m *stepMonitor) suspend(blocked *blockedSteps) {
 	s := m.steps
+	if !s.isFinishing && s.rollBackIfOwed() {
+		return
+	}
 	if err := blocked.checkDeadlines(); err != nil {
 		s.endLocked(err)
 		return

@@ -39,9 +39,9 @@ func (c *stepCall) awaitDelivery(o *wire.CompletedStep) {
 	s := c.steps
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// The handler's own goroutine waits only for steps from before the suspension. If it overtook one that was
+	// The handler's own goroutine waits only for the protected outcomes. If it overtook one that was
 	// renamed, checkRenamed would take the new step for a reaction to this outcome.
-	if !c.isConcurrent && s.history.delivered.prefix >= len(s.beforeSuspension) {
+	if !c.isConcurrent && s.history.delivered.prefix >= len(s.protected) {
 		return
 	}
 

@@ -36,10 +36,12 @@ type stepState struct {
 	calls   map[string]*stepCall
 	// unreached holds the names that earlier attempts had reached, and this one has not.
 	unreached map[string]bool
-	// beforeSuspension holds the first Dispatch.SuspendedAfter outcomes of the history.
-	beforeSuspension []wire.CompletedStep
-	// heldSteps counts the new steps that wait for the handler to return to its waits. The job must not be
-	// suspended meanwhile, because the cluster would abandon those waits.
+	// protected holds the outcomes that no new step may bypass: the first Dispatch.SuspendedAfter ones, or the
+	// whole history if the code has changed.
+	protected []wire.CompletedStep
+	sagas     sagaState
+	// heldSteps counts the new steps that wait for the handler to return to its waits, and the requests of sagas.
+	// The job must not be suspended meanwhile, because the cluster would abandon those waits.
 	heldSteps int
 	// isConcurrent is set once a step has begun outside the handler's own goroutine.
 	isConcurrent bool
@@ -77,11 +79,18 @@ func (s *stepState) load() error {
 		return nil
 	}
 
-	s.beforeSuspension = outcomes[:min(max(dispatch.SuspendedAfter, 0), len(outcomes))]
+	s.protected = outcomes
+	if !s.codeHasChanged() {
+		s.protected = outcomes[:min(max(dispatch.SuspendedAfter, 0), len(outcomes))]
+	}
 	s.unreached = make(map[string]bool, earlier)
 	for i := range outcomes {
 		s.history.add(&outcomes[i])
-		s.unreached[outcomes[i].Name] = true
+		if outcomes[i].Kind == job.StepCompensation { // the cluster's own step
+			s.history.delivered.skip(outcomes[i].Number)
+		} else {
+			s.unreached[outcomes[i].Name] = true
+		}
 	}
 	for _, name := range dispatch.PendingWaits {
 		s.unreached[name] = true
@@ -104,6 +113,7 @@ func (s *stepState) begin(ctx context.Context, name string, kind job.StepKind) (
 	}
 
 	call := &stepCall{steps: s, ctx: unwatched(ctx), name: name, kind: kind, isConcurrent: from == fromOtherGoroutine}
+	call.saga.block = blockFromContext(ctx)
 	if !s.admit(call) {
 		s.rejectIfContinued(name, from)
 		err := s.awaitEnd()
@@ -150,6 +160,7 @@ func (s *stepState) admit(call *stepCall) bool {
 		call.ended = make(chan struct{})
 	}
 	call.isShielded = call.ctx.Value(shieldKey{}) != nil
+	call.rejoinSaga()
 
 	s.reached[call.name] = true
 	s.calls[call.name] = call
@@ -201,21 +212,25 @@ func (s *stepState) checkRenamed(call *stepCall) {
 		return
 	}
 
-	message := fmt.Sprintf("the job was suspended %s, but the handler reaches the new step %q first; if you renamed or added a step, "+
+	cause := "the job was suspended"
+	if s.codeHasChanged() {
+		cause = "the code has changed since the job stopped"
+	}
+	message := fmt.Sprintf("%s %s, but the handler reaches the new step %q first; if you renamed or added a step, "+
 		`restore the code and retry the job, or run the new step with "orrery job retry %d --use-recorded"; otherwise, a parallel branch may have failed outside a step`,
-		s.skippedStep(after), call.name, s.dispatch.Job)
+		cause, s.skippedStep(after), call.name, s.dispatch.Job)
 	var err error = &Error{Kind: job.DivergedKind, Message: message}
 	// A step that follows a later outcome is expected to be new. The branch that is missing may have failed
 	// outside a step, so another attempt can succeed.
-	if after <= s.dispatch.SuspendedAfter {
+	if after <= len(s.protected) {
 		err = Permanent(err)
 	}
 	s.endLocked(&attributedError{err, call.name})
 }
 
 // skippedStep describes a step that the handler must reach before it starts a new one, or returns "". That is a
-// wait of the dispatch other than a backoff, or a step that finished before the suspension and later than the
-// outcome with the given number. The caller holds s.mu.
+// wait of the dispatch other than a backoff, or a protected step that finished later than the outcome with the
+// given number. If the code has changed, it is also a step that needs a retry. The caller holds s.mu.
 func (s *stepState) skippedStep(after int) string {
 	for _, name := range s.dispatch.PendingWaits {
 		isBackoff := func(retry wire.StepRetry) bool { return retry.Name == name }
@@ -223,7 +238,12 @@ func (s *stepState) skippedStep(after int) string {
 			return fmt.Sprintf("at %q", name)
 		}
 	}
-	for _, outcome := range s.beforeSuspension[min(after, len(s.beforeSuspension)):] {
+	for _, retry := range s.dispatch.StepRetries {
+		if s.unreached[retry.Name] && s.codeHasChanged() {
+			return fmt.Sprintf("at %q", retry.Name)
+		}
+	}
+	for _, outcome := range s.protected[min(after, len(s.protected)):] {
 		if s.unreached[outcome.Name] {
 			return fmt.Sprintf("after %q", outcome.Name)
 		}

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -33,6 +34,7 @@ import (
 // These mistakes fail the job permanently, even if the handler ignores the error:
 //   - The name is invalid, or was already used in this attempt.
 //   - A resumed job reaches a new step before the sleep or wait at which it was suspended, as after a rename.
+//     After a change of the executable, the new step must not precede any recorded or unfinished step.
 //   - The context belongs to another step. Steps, sleeps and waits cannot be nested.
 //   - The result exceeds a limit, or cannot be encoded or decoded. The step is still recorded as completed,
 //     so a retry does not call fn again. If you do not need the result, return struct{}.
@@ -63,9 +65,11 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	}
 	defer call.finish()
 
-	// functionStep is not generic, so it handles values of type T only through two closures. It calls decode
+	// functionStep is not generic, so it handles values of type T only through closures. It calls decode
 	// with the encoded result, whether new or replayed, and decode leaves the value in out for Step to return.
+	merged.err = cmp.Or(merged.err, merged.effect.check(reflect.TypeFor[T](), call.saga.block))
 	step := newFunctionStep(call, merged)
+	step.decoded = func() any { return out }
 	_, step.ignoresResult = any(zero).(struct{})
 	step.call = func(ctx context.Context) (any, error) { return callWithTimeout(ctx, name, merged.timeout, fn) }
 	step.decode = func(result job.JSON) error {
@@ -81,9 +85,9 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 // runUnrecordedStep implements Step outside a job, such as in the handler of a call. Nothing is recorded or
 // retried there, so only the timeout applies.
 func runUnrecordedStep[T any](ctx context.Context, name string, options RetryOption, fn func(context.Context) (T, error)) (T, error) {
-	if options.err != nil {
+	if err := cmp.Or(options.err, options.effect.check(reflect.TypeFor[T](), nil)); err != nil {
 		var zero T
-		return zero, mistakeAt(name, invalidOptionFormat, name, options.err)
+		return zero, mistakeAt(name, invalidOptionFormat, name, err)
 	}
 
 	if options.maxAttempts > 1 {
@@ -96,12 +100,13 @@ func runUnrecordedStep[T any](ctx context.Context, name string, options RetryOpt
 }
 
 // RetryOption is an option for [Step]. [MaxAttempts] and [Retry] control how the step is retried, and
-// [Timeout] limits each of its attempts.
+// [Timeout] limits each of its attempts. [Compensate], [Always] and [NoEffect] describe its part in a [Saga].
 type RetryOption struct {
 	// Each option sets one of these fields, and mergeOptions combines them. A zero value means "not set".
 	maxAttempts int
 	policy      job.JSON
 	timeout     time.Duration
+	effect      stepEffect
 
 	// err describes an invalid argument. The option's constructor cannot return an error, so Step reports it.
 	err error
@@ -114,6 +119,7 @@ func mergeOptions(options []RetryOption) (merged RetryOption) {
 	for _, o := range options {
 		merged.maxAttempts = cmp.Or(o.maxAttempts, merged.maxAttempts)
 		merged.timeout = cmp.Or(o.timeout, merged.timeout)
+		merged.effect = merged.effect.merge(o.effect)
 		merged.err = cmp.Or(o.err, merged.err)
 		if o.policy != nil {
 			merged.policy = o.policy

@@ -47,6 +47,9 @@ type Job struct {
 	// Continuations is how many times the job may continue as new. The next time, the test ends, and
 	// Outcome.State is "continued".
 	Continuations int
+	// CodeChanged makes the handler's code count as changed each time the job resumes. To test a deployment, pass a
+	// handler that runs the old code in the first attempt, and the new code afterward.
+	CodeChanged bool
 	// Retry is the job's retry policy. Together with MaxAttempts, it is the default for the job's steps.
 	Retry job.Retry
 	// Children registers real or fake handlers for the job's descendants. To fake a workflow, register a
@@ -54,7 +57,8 @@ type Job struct {
 	//
 	// Children run one at a time, in input order, until they finish or are suspended. Their steps are retried,
 	// but their handlers are not. A child that snoozes never finishes, and detached children do not run. A
-	// cancelled child can clean up. Its parent does not wait for that, but [Run] does.
+	// cancelled child can clean up. Its parent does not wait for that, but [Run] does. The compensations of
+	// an [agent.Saga] also run as children.
 	Children func(*agent.Agent)
 	// Attempt defaults to 1, and MaxAttempts defaults to 5.
 	Attempt, MaxAttempts int
@@ -118,6 +122,8 @@ type Outcome struct {
 	Progress []job.Progress
 	// Steps lists the names of the durable steps, sleeps and waits that ended, in order.
 	Steps []string
+	// Undone lists the steps whose compensations have completed, in the order in which they ran.
+	Undone []string
 	// Replays is how many times the handler was called again after its first call.
 	Replays int
 	// Elapsed is the virtual time that the job spent in sleeps, waits and backoffs.
@@ -433,6 +439,9 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		CallbackOfBatch:   j.CallbackOf,
 	}
 
+	if j.CodeChanged {
+		dispatch.Build = "earlier"
+	}
 	if failed := j.FailureOf; failed != nil {
 		cause := cmp.Or(failed.Error, new(job.Failure))
 		dispatch.FailureOf = &wire.FailedJob{

@@ -11,7 +11,7 @@ import (
 )
 
 // cancel cancels a job, unless it has finished or has already been cancelled. There are three cases:
-//   - If the handler has asked to clean up, the job keeps running and is told of the request.
+//   - If the handler has asked to clean up or is in a saga, the job keeps running and is told of the request.
 //   - If the job under test is running, the agent cancels the handler and reports the result.
 //   - Any other job ends immediately.
 func (c *cluster) cancel(j *simJob, reason string) {
@@ -22,7 +22,7 @@ func (c *cluster) cancel(j *simJob, reason string) {
 
 	j.cancelReason = cmp.Or(reason, agent.ErrCancelled.Error())
 	switch {
-	case dispatch.CleanupMillis > 0:
+	case dispatch.CleanupMillis > 0 || len(j.sagas.steps) > 0:
 		dispatch.CancelRequested = true
 		c.outbox = append(c.outbox, wire.Message{StepAck: &wire.StepAck{
 			Job:             dispatch.Job,
@@ -30,7 +30,7 @@ func (c *cluster) cancel(j *simJob, reason string) {
 			CancelRequested: true,
 		}})
 		j.cleanupDeadline = c.now + millis(dispatch.CleanupMillis)
-		if j.isShielded && slices.Contains(c.suspended, j) {
+		if (j.isShielded || j.isCancelledInSaga()) && slices.Contains(c.suspended, j) {
 			c.resume(j)
 		}
 	case j.isRunning && j == c.root:
@@ -42,6 +42,11 @@ func (c *cluster) cancel(j *simJob, reason string) {
 	default:
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	}
+}
+
+// isCancelledInSaga reports whether the job's next attempt is its last chance to finish its block.
+func (j *simJob) isCancelledInSaga() bool {
+	return j.dispatch.CancelRequested && j.dispatch.CleanupMillis == 0
 }
 
 func (j *simJob) isCleaningUp() bool { return j.result == nil && j.dispatch.CancelRequested }

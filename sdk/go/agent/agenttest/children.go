@@ -64,17 +64,11 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 			spec.Payload = spec.Input
 		}
 
-		c.lastID++
-		s.owner.children = append(s.owner.children, Child{
-			Step:         s.name,
-			Type:         spec.Type,
-			Payload:      spec.Payload,
-			PayloadBytes: spec.PayloadBytes,
-		})
+		id := c.recordChild(s, &spec)
 		if s.kind == job.StepDetach {
-			c.endStep(s, wire.CompletedStep{Result: job.JSON(c.lastID.String())})
+			c.endStep(s, wire.CompletedStep{Result: job.JSON(id.String())})
 		} else {
-			c.createChild(s, c.lastID, &spec)
+			c.createChild(s, id, &spec)
 		}
 	}
 
@@ -82,6 +76,18 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 		c.endStep(s, wire.CompletedStep{})
 	}
 	return nil
+}
+
+// recordChild adds a child to Outcome.Children, and returns its ID.
+func (c *cluster) recordChild(s *step, spec *childSpec) job.ID {
+	c.lastID++
+	s.owner.children = append(s.owner.children, Child{
+		Step:         s.name,
+		Type:         spec.Type,
+		Payload:      spec.Payload,
+		PayloadBytes: spec.PayloadBytes,
+	})
+	return c.lastID
 }
 
 func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {

@@ -21,6 +21,7 @@ type cluster struct {
 	// ready holds the jobs that can run, in order, and active is the one that does.
 	ready, suspended []*simJob
 	active           *simJob
+	rollbacks        []*rollback
 	lastID           job.ID
 	// now is the virtual time since the start of the test.
 	now time.Duration
@@ -49,6 +50,7 @@ type simJob struct {
 
 	history []wire.CompletedStep
 	steps   map[string]*step
+	sagas   sagaLedger
 	// awaited names the steps that the job was last suspended for.
 	awaited []string
 	// isShielded is set if the cluster must not cancel those steps.
@@ -62,8 +64,9 @@ type simJob struct {
 	// result and finishedAt are set when the job has finished.
 	result     *wire.Result
 	finishedAt time.Duration
-	// endedSteps and children become Outcome.Steps and Outcome.Children.
+	// endedSteps, undone and children become Outcome.Steps, Outcome.Undone and Outcome.Children.
 	endedSteps []string
+	undone     []string
 	children   []Child
 }
 
@@ -109,7 +112,7 @@ func (c *cluster) handleResult(result *wire.Result) {
 	c.stopRunning(j)
 
 	if failure := j.incompleteCleanup(result); failure != nil {
-		c.finish(j, &wire.Result{Outcome: "failed", Error: failure})
+		c.end(j, &wire.Result{Outcome: "failed", Error: failure})
 		return
 	}
 
@@ -118,8 +121,12 @@ func (c *cluster) handleResult(result *wire.Result) {
 	hasCleanedUp := j.hasReceivedCancellation() && (result.Outcome == "completed" || result.Outcome == "replay")
 	endsAsCancelled := (isCancelledWithoutCleanup && postpones) || j.isCausedByCancellation(result.Error) || hasCleanedUp
 	switch {
+	case j.isCancelledInSaga() && result.Outcome != "completed":
+		c.end(j, failedResult("cancelled", "cancelled", j.cancelReason))
+	case result.Outcome == "replay" && len(j.sagas.abandoned) > 0:
+		c.beginRollback(j, nil)
 	case endsAsCancelled:
-		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
+		c.end(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	case result.Outcome == "replay" && j.continuation != nil:
 		c.continueAsNew(j)
 	case result.Outcome == "suspended" && !c.isHalted:
@@ -137,7 +144,7 @@ func (c *cluster) handleResult(result *wire.Result) {
 		j.isShielded = true
 		c.suspended = append(c.suspended, j)
 	default:
-		c.finish(j, result)
+		c.end(j, result)
 	}
 }
 
@@ -225,6 +232,7 @@ func (c *cluster) continueAsNew(j *simJob) {
 	j.dispatch.Checkpoint = nil
 	j.dispatch.Epoch++
 	j.dispatch.SuspendedAfter = 0
+	j.sagas = sagaLedger{}
 	j.continuation = nil
 	c.replay(j)
 }
@@ -253,7 +261,7 @@ func (c *cluster) replay(j *simJob) {
 // flush dispatches the next attempt if none is active, and returns the messages for the agent.
 func (c *cluster) flush() []wire.Message {
 	for c.active == nil && !c.isHalted && !c.isDone() {
-		if c.wakeJob() {
+		if c.advanceRollbacks() || c.wakeJob() {
 			continue
 		}
 		if len(c.ready) > 0 {
@@ -285,7 +293,7 @@ func (c *cluster) hasRunningJobs() bool {
 func (c *cluster) wakeJob() bool {
 	for _, j := range slices.Clone(c.suspended) {
 		if j.isCleaningUp() && j.cleanupDeadline <= c.now {
-			c.finish(j, failedResult("cancelled", job.CleanupTimeoutKind, "the handler did not clean up in time"))
+			c.end(j, failedResult("cancelled", job.CleanupTimeoutKind, "the handler did not clean up in time"))
 			return true
 		}
 		if c.canResume(j) {
@@ -333,6 +341,7 @@ func (c *cluster) startNextJob() {
 
 	dispatch := j.dispatch
 	dispatch.MoreSteps = len(j.history)
+	j.sagas.startAttempt(&dispatch)
 	for name, s := range j.steps {
 		// A node would not have ended the sleep or wait that woke the job, so the handler must return to it.
 		isOpenOnNode := !s.isClosed || s.kind == job.StepSleep || s.kind == job.StepSignal
@@ -374,6 +383,8 @@ func (c *cluster) advanceClock() {
 		c.cancel(c.root, "")
 	case len(times) > 0:
 		c.now = slices.Min(times)
+	case c.root.result != nil:
+		c.isHalted = true // the rollback of a descendant cannot continue
 	default:
 		c.finish(c.root, &wire.Result{Outcome: "suspended"})
 	}

@@ -10,7 +10,8 @@ import (
 )
 
 // RunWithFailureHandler is like [Run], and then runs onFailure if the attempt failed or timed out, as a cluster
-// does after the last attempt. Outcome.FailureHandler holds its outcome.
+// does after the last attempt. Outcome.FailureHandler holds its outcome. A saga that is undecided, or whose
+// compensation has failed, is not a final failure.
 func RunWithFailureHandler[In, Out, HandlerOut any](
 	t testing.TB,
 	fn func(context.Context, *agent.Job[In]) (Out, error),
@@ -30,6 +31,9 @@ func RunWithFailureHandler[In, Out, HandlerOut any](
 		return outcome
 	}
 	if outcome.Failure != nil {
+		if kind := outcome.Failure.Kind; kind == job.SagaUndecidedKind || kind == job.CompensationFailedKind {
+			return outcome
+		}
 		failed.Error = &job.Failure{Kind: outcome.Failure.Kind, Message: outcome.Failure.Message}
 	}
 

@@ -440,6 +440,7 @@ func (n *fakeNode) outcome() Outcome {
 	outcome := n.recordedOutcome
 	outcome.Steps = root.endedSteps
 	outcome.Children = root.children
+	outcome.Undone = root.undone
 	outcome.Replays = root.replays
 	outcome.Elapsed = n.cluster.now
 	if root.result != nil {

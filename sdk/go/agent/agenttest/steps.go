@@ -71,6 +71,12 @@ func (c *cluster) handleStep(msg *wire.Step) {
 	case msg.Poll != nil:
 		c.poll(j, msg.Poll)
 		ack.Page = j.historyPage(msg.Poll.Seen)
+	case msg.Saga != nil && msg.Saga.Action == wire.SagaBegin && j.isCancelledInSaga():
+		ack.Replay = true
+	case msg.Saga != nil:
+		j.sagas.handle(msg.Saga)
+	case msg.Continue != nil && len(j.sagas.steps) > 0:
+		ack.RejectionReason = "the job has an unfinished saga"
 	case msg.Continue != nil:
 		j.continuation = msg.Continue
 	case msg.CleanupMillis > 0:
@@ -123,6 +129,7 @@ func (c *cluster) updateStep(s *step, msg *wire.Step, ack *wire.StepAck) {
 		c.beginStep(s, msg)
 	}
 	s.requestedAt = time.Now()
+	s.owner.sagas.noteReport(s.name, msg.Error)
 
 	var err error
 	switch {
