@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
 type order struct {
@@ -18,48 +19,69 @@ type order struct {
 	Address string `json:"address"`
 }
 
-func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err error) {
-	step := func(ctx context.Context, action string) (string, error) {
-		return agent.Step(ctx, action, func(ctx context.Context) (string, error) {
-			return callService(ctx, j, action, agent.StepKey(ctx))
-		}, agent.Timeout(30*time.Second))
-	}
-	// Deferred functions also run when the job is suspended, but no step starts then.
-	compensate := func(action string) {
-		if err != nil {
-			_, failure := step(agent.Shield(ctx), action)
-			err = errors.Join(failure, err)
-		}
-	}
-
-	if err := agent.AllowCleanup(ctx, time.Hour); err != nil {
-		return "", err
-	}
-	if _, err := step(ctx, "charge"); err != nil {
-		return "", err
-	}
-	defer compensate("refund")
-	if _, err := step(ctx, "reserve"); err != nil {
-		return "", err
-	}
-	defer compensate("release")
-	if err := agent.Sleep(ctx, "packing", 10*time.Second); err != nil {
-		return "", err
-	}
-	return step(ctx, "ship")
+type refundArgs struct {
+	Payment string `json:"payment"`
 }
 
-// callService stands in for a request to a payment provider, a warehouse or a carrier. A real service uses
-// the idempotency key to ignore a repeated request. Pass ctx to the request, so that the step's timeout can end it.
-func callService(ctx context.Context, j *agent.Job[order], action, key string) (reference string, err error) {
-	if err := ctx.Err(); err != nil {
-		return "", err
+type releaseArgs struct {
+	Reservation string `json:"reservation"`
+}
+
+var (
+	refundTask  = task.Definition[refundArgs, string]{Type: "order.refund"}
+	releaseTask = task.Definition[releaseArgs, string]{Type: "order.release"}
+)
+
+func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err error) {
+	undoCharge := agent.Compensate(func(payment string) task.Child[string] {
+		return refundTask.With(refundArgs{payment})
+	})
+	undoReserve := agent.Compensate(func(reservation string) task.Child[string] {
+		return releaseTask.With(releaseArgs{reservation})
+	})
+
+	err = agent.Saga(ctx, "order", func(ctx context.Context) (err error) {
+		if _, err := agent.Step(ctx, "charge", request(j, "charge", j.Args.ID), undoCharge); err != nil {
+			return err
+		}
+		if _, err := agent.Step(ctx, "reserve", request(j, "reserve", j.Args.ID), undoReserve); err != nil {
+			return err
+		}
+		if err := agent.Sleep(ctx, "packing", 10*time.Second); err != nil {
+			return err
+		}
+
+		tracking, err = agent.Step(ctx, "ship", func(ctx context.Context) (string, error) {
+			if j.Args.Address == "" {
+				return "", agent.Permanent(errors.New("the order has no address"))
+			}
+			return request(j, "ship", j.Args.ID)(ctx)
+		}, agent.Timeout(30*time.Second))
+		return err
+	})
+	return tracking, err
+}
+
+func refund(ctx context.Context, j *agent.Job[refundArgs]) (string, error) {
+	return agent.Step(ctx, "refund", request(j, "refund", j.Args.Payment))
+}
+
+func release(ctx context.Context, j *agent.Job[releaseArgs]) (string, error) {
+	return agent.Step(ctx, "release", request(j, "release", j.Args.Reservation))
+}
+
+// request returns a function that stands in for a request to a payment provider, a warehouse or a carrier. A real
+// service uses the idempotency key to ignore a repeated request.
+func request[Args any](j *agent.Job[Args], action, subject string) func(context.Context) (string, error) {
+	return func(ctx context.Context) (reference string, err error) {
+		j.Logf("%s %s with key %s", action, subject, agent.StepKey(ctx))
+		return action + "-" + subject, nil
 	}
-	if action == "ship" && j.Args.Address == "" {
-		return "", agent.Permanent(errors.New("the order has no address"))
-	}
-	j.Logf("%s order %s with key %s", action, j.Args.ID, key)
-	return action + "-" + j.Args.ID, nil
+}
+
+func handleCompensations(a *agent.Agent) {
+	agent.Handle(a, refundTask, refund)
+	agent.Handle(a, releaseTask, release)
 }
 
 func main() {
@@ -77,5 +99,6 @@ func run() error {
 		return err
 	}
 	agent.Handle(a, "order.fulfill", fulfill)
+	handleCompensations(a)
 	return a.Run(ctx)
 }

@@ -1,6 +1,6 @@
 // Fulfills an order, and undoes the finished steps if a later one fails or the job is cancelled.
 
-import { defineTask, type HandlerOf } from "@orrery-io/sdk";
+import { child, defineTask, type HandlerOf } from "@orrery-io/sdk";
 
 export interface Order {
 	id: string;
@@ -17,26 +17,28 @@ export interface Shop {
 }
 
 export const fulfill = defineTask<Order, string>("order.fulfill");
+export const refund = defineTask<{ payment: string }>("order.refund");
+export const release = defineTask<{ reservation: string }>("order.release");
 
 export function fulfillWith(shop: Shop, timeout = "30s"): HandlerOf<typeof fulfill> {
-	return async (job) => {
-		const order = job.payload;
-		const compensations: (() => Promise<unknown>)[] = [];
-		await job.allowCleanup();
-		try {
-			const payment = await job.step("charge", ({ key }) => shop.charge(order, key));
-			compensations.push(() => job.step("refund", ({ key }) => shop.refund(payment, key)));
-
-			const reservation = await job.step("reserve", ({ key }) => shop.reserve(order, key));
-			compensations.push(() => job.step("release", ({ key }) => shop.release(reservation, key)));
-
+	return (job) =>
+		job.saga("order", async () => {
+			const order = job.payload;
+			await job.step("charge", ({ key }) => shop.charge(order, key), {
+				compensate: (payment) => child(refund, { payment }),
+			});
+			await job.step("reserve", ({ key }) => shop.reserve(order, key), {
+				compensate: (reservation) => child(release, { reservation }),
+			});
 			await job.sleep("packing", "10s");
-			return await job.step("ship", ({ key, signal }) => shop.ship(order, key, signal), { timeout });
-		} catch (error) {
-			// Only a step's final failure or a cancellation arrives here. If one compensation fails, the
-			// other still runs to its end. The shield keeps a late cancellation from interrupting them.
-			const outcomes = await job.shield(() => Promise.allSettled(compensations.reverse().map((compensate) => compensate())));
-			throw outcomes.find((outcome) => outcome.status === "rejected")?.reason ?? error;
-		}
-	};
+			return job.step("ship", ({ key, signal }) => shop.ship(order, key, signal), { timeout });
+		});
+}
+
+export function refundWith(shop: Shop): HandlerOf<typeof refund> {
+	return (job) => job.step("refund", ({ key }) => shop.refund(job.payload.payment, key));
+}
+
+export function releaseWith(shop: Shop): HandlerOf<typeof release> {
+	return (job) => job.step("release", ({ key }) => shop.release(job.payload.reservation, key));
 }

@@ -8,20 +8,21 @@ app = orrery.App()
 @app.task(name="order.fulfill")
 def fulfill(id: str, address: str) -> str:
     job = fulfill.current_job()
-    job.allow_cleanup()
-    compensations = []
-    try:
-        job.step("charge", call_service, "charge", id)
-        compensations.append("refund")
-        job.step("reserve", call_service, "reserve", id)
-        compensations.append("release")
+    with job.saga("order"):
+        job.step(orrery.Step("charge", compensate=refund.submission), call_service, "charge", id)
+        job.step(orrery.Step("reserve", compensate=release.submission), call_service, "reserve", id)
         job.durable_sleep("packing", 10)
         return job.step(orrery.Step("ship", timeout=30), ship, id, address)
-    except (orrery.StepError, orrery.JobCancelled):
-        with job.shield():  # a cancellation must not interrupt the rollback
-            for action in reversed(compensations):
-                job.step(action, call_service, action, id)
-        raise
+
+
+@app.task(name="order.refund")
+def refund(payment: str) -> None:
+    refund.current_job().step("refund", call_service, "refund", payment)
+
+
+@app.task(name="order.release")
+def release(reservation: str) -> None:
+    release.current_job().step("release", call_service, "release", reservation)
 
 
 def ship(id: str, address: str) -> str:
@@ -30,11 +31,12 @@ def ship(id: str, address: str) -> str:
     return call_service("ship", id)
 
 
-def call_service(action: str, id: str) -> str:
+def call_service(action: str, subject: str) -> str:
     """Stands in for a payment provider, warehouse or carrier, which uses the key to ignore a repeated request."""
-    job = fulfill.current_job()
-    job.log(f"{action} order {id} with key {job.step_key}")
-    return f"{action}-{id}"
+    job = orrery.current_job()
+    assert job is not None
+    job.log(f"{action} {subject} with key {job.step_key}")
+    return f"{action}-{subject}"
 
 
 if __name__ == "__main__":

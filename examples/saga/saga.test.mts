@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { runHandler } from "@orrery-io/sdk/testing";
 
-import { fulfillWith, type Shop } from "./saga.mts";
+import { fulfillWith, refund, refundWith, release, releaseWith, type Shop } from "./saga.mts";
 
 /** Runs an order in a shop whose services fail the given number of times. */
 async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAfter?: string, overrides?: Partial<Shop>) {
@@ -20,8 +20,10 @@ async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAft
 		return name;
 	};
 	const shop = { charge: service("charge"), refund: service("refund"), reserve: service("reserve"), release: service("release"), ship: service("ship") };
-	const { outcome } = await runHandler(fulfillWith({ ...shop, ...overrides }, "20ms"), { id: "A1", address: "1 Main St" }, { cancelAfter });
-	return { outcome, effects, keys };
+	const children = [[refund, refundWith(shop)], [release, releaseWith(shop)]] as const;
+	const order = { id: "A1", address: "1 Main St" };
+	const { outcome, error } = await runHandler(fulfillWith({ ...shop, ...overrides }, "20ms"), order, { cancelAfter, children });
+	return { outcome, error, effects, keys };
 }
 
 test("retries each step with its own key", async () => {
@@ -29,9 +31,9 @@ test("retries each step with its own key", async () => {
 	assert.deepEqual([outcome, effects, keys.size], ["completed", ["charge", "reserve", "ship"], 3]);
 });
 
-test("refunds an order that cannot be shipped, even if the release fails", async () => {
-	const { outcome, effects } = await runOrder({ ship: Infinity, release: Infinity, refund: 1 });
-	assert.deepEqual([outcome, effects], ["failed", ["charge", "reserve", "refund"]]);
+test("refunds an order that cannot be shipped", async () => {
+	const { outcome, effects } = await runOrder({ ship: Infinity, refund: 1 });
+	assert.deepEqual([outcome, effects], ["failed", ["charge", "reserve", "release", "refund"]]);
 });
 
 test("undoes an order that is cancelled during packing", async () => {
@@ -39,7 +41,7 @@ test("undoes an order that is cancelled during packing", async () => {
 	assert.deepEqual([outcome, effects], ["cancelled", ["charge", "reserve", "release", "refund"]]);
 });
 
-test("refunds an order if the carrier never responds", async () => {
-	const { outcome, effects } = await runOrder({}, undefined, { ship: (_order, _key, signal) => sleep(60_000, "late", { signal }) });
-	assert.deepEqual([outcome, effects], ["failed", ["charge", "reserve", "release", "refund"]]);
+test("leaves the decision to an operator if the carrier never responds", async () => {
+	const { error, effects } = await runOrder({}, undefined, { ship: (_order, _key, signal) => sleep(60_000, "late", { signal }) });
+	assert.deepEqual([error?.kind, effects], ["saga_undecided", ["charge", "reserve"]]);
 });

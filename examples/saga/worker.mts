@@ -2,7 +2,7 @@
 
 import { Agent, JobError } from "@orrery-io/sdk";
 
-import { fulfill, fulfillWith, type Shop } from "./saga.mts";
+import { fulfill, fulfillWith, refund, refundWith, release, releaseWith, type Shop } from "./saga.mts";
 
 async function request(action: string, subject: string, key: string): Promise<string> {
 	console.log(`${action} ${subject} (key ${key})`);
@@ -22,4 +22,8 @@ const shop: Shop = {
 	},
 };
 
-await new Agent({ exitOnStuckHandler: true }).handle(fulfill, fulfillWith(shop)).run();
+await new Agent({ exitOnStuckHandler: true })
+	.handle(fulfill, fulfillWith(shop))
+	.handle(refund, refundWith(shop))
+	.handle(release, releaseWith(shop))
+	.run();

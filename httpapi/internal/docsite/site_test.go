@@ -64,6 +64,7 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		"enqueue":                "guides/jobs",
 		"worker":                 "guides/agents",
 		"rollback":               "guides/workflows",
+		"saga":                   "guides/sagas",
 		"backoff":                "guides/retries",
 		"dead-letter queue":      "guides/dead-letter-queue",
 		"rate limit":             "guides/limits",
