@@ -158,7 +158,9 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 		if pause == minRetryBackoff { // log only the first failure
 			m.log.WarnContext(ctx, "leadership transfer failed; retrying", obs.PeerNode(target.ID), obs.Err(err))
 		}
-		if !ctxutil.Sleep(ctx, pause) {
+		// Replication can block behind a background write, and Raft queues only one transfer's request for it. A
+		// second transfer would never end if this node stepped down, and would reject all proposals of its later terms.
+		if !ctxutil.Sleep(ctx, pause) || !m.cfg.LogStore.AwaitBackgroundWrite(ctx) {
 			return target, err
 		}
 	}
