@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -152,6 +153,8 @@ type Client struct {
 	currentAddrIndex atomic.Int64
 	// connectionsClosedAt is when a silent request last caused the idle connections to be closed.
 	connectionsClosedAt atomic.Pointer[time.Time]
+	// silentSince maps an index in nodeAddrs to the time.Time of its first interrupted try since its last success.
+	silentSince sync.Map
 	// enqueueTimeoutGrows is set if enqueueTimeout is the default, which grows with a request's size.
 	enqueueTimeoutGrows bool
 	// enqueueSlots is a semaphore for the enqueue requests in flight.

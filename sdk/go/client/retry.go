@@ -108,6 +108,7 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 	}
 
 	c.outage.recordAccepted()
+	c.silentSince.Delete(winner.addrIndex)
 	if r.isEnqueue {
 		c.enqueueLatency.Store(int64(time.Since(winner.startedAt)))
 		c.recordLeaderHint(winner.resp)
@@ -209,11 +210,8 @@ func (rt *retrier) supervise(ctx context.Context) (*try, error) {
 		case finished != nil && finished.err == nil:
 			return finished, nil
 		case ctx.Err() != nil:
-			// If the latest try has been silent for long, steer later requests away from its address. Otherwise, a
-			// caller whose deadline is shorter than the client's would never leave a frozen node.
-			wasWaiting := finished != nil || len(rt.inFlight) > 0
-			if wasWaiting && time.Since(rt.latest.startedAt) >= minSilence+rt.request.longPollWait {
-				rt.client.avoidSilent(rt.latest.addrIndex, rt.latest.startedAt)
+			if wasWaiting := finished != nil || len(rt.inFlight) > 0; wasWaiting {
+				rt.client.recordInterrupted(rt.latest, rt.request.longPollWait)
 			}
 			return nil, context.Cause(ctx)
 		case finished != nil:
@@ -519,10 +517,25 @@ func (c *Client) failOverFrom(index int64) {
 	c.currentAddrIndex.CompareAndSwap(index, (index+1)%int64(len(c.nodeAddrs)))
 }
 
+// recordInterrupted records that the caller stopped waiting for t. The silence of an address adds up over such
+// tries. Otherwise, a caller whose deadlines are shorter than minSilence would never leave a frozen node.
+func (c *Client) recordInterrupted(t *try, longPollWait time.Duration) {
+	dueAt := t.startedAt.Add(longPollWait)
+	if time.Now().Before(dueAt) {
+		return
+	}
+
+	since, _ := c.silentSince.LoadOrStore(t.addrIndex, dueAt)
+	if time.Since(since.(time.Time)) >= minSilence || time.Since(dueAt) >= minSilence {
+		c.avoidSilent(t.addrIndex, t.startedAt)
+	}
+}
+
 // avoidSilent keeps later requests away from an address that has not responded to a request sent at the
 // given time. The address may be a load balancer, so they also avoid the connections that existed then.
 func (c *Client) avoidSilent(index int64, sentAt time.Time) {
 	c.failOverFrom(index)
+	c.silentSince.Delete(index)
 
 	closedAt := c.connectionsClosedAt.Load()
 	if closedAt != nil && closedAt.After(sentAt) {

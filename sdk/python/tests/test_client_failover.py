@@ -32,6 +32,36 @@ class FrozenNodeTest(unittest.IsolatedAsyncioTestCase):
                             await asyncio.wait_for(client.request("GET", "/v1/cluster"), 0.6)
                     self.assertEqual(await asyncio.wait_for(client.request("GET", "/v1/cluster"), 10), {})
 
+    async def test_leaves_a_frozen_leader_while_a_follower_answers_other_requests(self) -> None:
+        frozen = asyncio.Event()
+
+        async def serve(is_leader: bool, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            with contextlib.closing(writer), contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
+                request = await reader.readuntil(b"\r\n\r\n")
+                if is_leader and request.startswith(b"POST"):
+                    frozen.set()
+                else:
+                    headers = f"Orrery-Leader: {addresses[1]}\r\nContent-Length: 2\r\nConnection: close"
+                    writer.write(f"HTTP/1.1 200 OK\r\n{headers}\r\n\r\n{{}}".encode())
+                await reader.read()
+
+        async def enqueue_and_read() -> bool:
+            try:
+                await asyncio.wait_for(client.request("POST", "/v1/jobs"), 0.6)
+                return True
+            except TimeoutError:
+                return False
+            finally:
+                await client.request("GET", "/v1/cluster")
+
+        follower = await asyncio.start_server(functools.partial(serve, False), "127.0.0.1", 0)
+        leader = await asyncio.start_server(functools.partial(serve, True), "127.0.0.1", 0)
+        addresses = [f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}" for server in (follower, leader)]
+        async with follower, leader, AsyncClient(addresses) as client:
+            while not frozen.is_set():
+                await enqueue_and_read()
+            self.assertIn(True, [await enqueue_and_read() for _ in range(5)])
+
     async def test_resumes_a_silent_stream_on_the_next_node(self) -> None:
         with mock.patch("orrery._client.aio.events._KEEPALIVE_INTERVAL", 0):
             async with client_of(b"\r\n", b'\r\ndata: {"id":"1.0"}\n\n') as client:

@@ -22,7 +22,7 @@ class Health:
         self.leader = LeaderPreference(addresses)
         self.failed_at = [-math.inf] * len(addresses)  # connections that were idle at this time are not used
         self.hedge_delay = _MIN_HEDGE_DELAY
-        self.silent_since: float | None = None  # when the first try since the last response started
+        self.silent_since: dict[int, float] = {}  # by address: when the first try since its last response started
         self.stale = False  # whether the last response was stale
         self._accepted_at = self._outage_ends_at = self._check_failed_at = -math.inf
 
@@ -34,6 +34,7 @@ class Health:
     def leave(self, index: int) -> None:
         """Makes later requests avoid an address and the idle connections to it."""
         self.failed_at[index] = time.monotonic()
+        self.silent_since.pop(index, None)
         self.leader.leave(index)
         if self.current == index:
             self.current = (index + 1) % len(self._addresses)

@@ -94,8 +94,7 @@ class Retries:
             return None
         if not self._in_flight:
             self._hedge_times = [now + delay for delay in self._hedge_delays()]
-        if self._health.silent_since is None:
-            self._health.silent_since = now
+        self._health.silent_since.setdefault(index, now)
         self._index = index
         token = self._config.token.get()
         attempt = new_try(self._config, index, self._request, token, self._timeout + self._extension)
@@ -105,13 +104,13 @@ class Retries:
 
     def succeeded(self, attempt: Try) -> None:
         flight = self._in_flight.pop(attempt)
-        self._health.silent_since = None
+        self._health.silent_since.pop(flight.index, None)
         duration = time.monotonic() - flight.started_at
         self._health.record_success(flight.index, duration if self._request.is_enqueue else None)
 
     def failed(self, attempt: Try, error: Error) -> None:
         flight, request = self._in_flight.pop(attempt), self._request
-        self._health.silent_since = None
+        self._health.silent_since.pop(flight.index, None)
         if not self._in_flight:
             self._hedge_times = []
         is_unknown = isinstance(error, OutcomeUnknown) or (
@@ -140,13 +139,11 @@ class Retries:
     def close(self) -> None:
         """Abandons the tries that are in flight."""
         # If the caller's own deadlines are short, no request to a frozen node lasts until its hedge.
-        health, since = self._health, self._health.silent_since
-        is_silent = since is not None and time.monotonic() - since > _MAX_SILENCE + self._request.wait
         for attempt, flight in self._in_flight.items():
             attempt.abandon()
-            if is_silent:
-                health.leave(flight.index)
-                health.silent_since = None
+            silence = time.monotonic() - self._health.silent_since.get(flight.index, math.inf)
+            if silence > _MAX_SILENCE + self._request.wait:
+                self._health.leave(flight.index)
 
     def _hedge_delays(self) -> list[float]:
         request = self._request
