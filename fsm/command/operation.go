@@ -7,7 +7,12 @@ package command
 //msgp:replace job.ID with:int64
 //msgp:replace job.BulkAction with:uint8
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/gate"
+)
 
 // EditJob edits a waiting job.
 type EditJob struct {
@@ -35,6 +40,15 @@ type StartOperation struct {
 
 // Kind implements Command.
 func (*StartOperation) Kind() Kind { return KindStartOperation }
+
+// MinSchemaVersion implements VersionGated. Earlier versions cannot parse a filter with newer terms.
+func (c *StartOperation) MinSchemaVersion() int {
+	hasTerm := func(name string) bool { return strings.Contains("&"+c.Filter, "&"+name+"=") }
+	if hasTerm("error") {
+		return gate.ErrorFilter
+	}
+	return orderingVersionIf(hasTerm("ordering_key"))
+}
 
 // AdvanceOperation processes the next group of jobs in a bulk operation. It changes the jobs and
 // records the operation's progress atomically. To prevent a step from being applied twice, the

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"strings"
-
 	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -46,9 +44,4 @@ func (c *SetSchedule) MinSchemaVersion() int { return orderingVersionIf(c.Spec.T
 // MinSchemaVersion implements VersionGated.
 func (c *SetJobType) MinSchemaVersion() int {
 	return orderingVersionIf(model.DefaultsAreOrdered(c.Spec.Defaults))
-}
-
-// MinSchemaVersion implements VersionGated. Version 1 cannot parse a filter with an ordering key.
-func (c *StartOperation) MinSchemaVersion() int {
-	return orderingVersionIf(strings.Contains("&"+c.Filter, "&ordering_key="))
 }

@@ -31,6 +31,8 @@ type JobFilter struct {
 	CreatedAfter, CreatedBefore   job.Time
 	FinishedAfter, FinishedBefore job.Time
 	ErrorKinds                    []string
+	// Error is a case-insensitive substring to find in the job's last error.
+	Error string
 	// ErrorGroup selects a group of dead letters. See Job.ErrorGroup.
 	ErrorGroup string
 	// Retrying and Owned select the jobs for which Job.Retrying and Job.Owned are true.
@@ -68,6 +70,7 @@ func (f *JobFilter) queryFields() []filterField {
 		{"agent", &f.Agents},
 		{"schedule", &f.Schedules},
 		{"batch", &f.Batches},
+		{"error", &f.Error},
 		{"error_kind", &f.ErrorKinds},
 		{"error_group", &f.ErrorGroup},
 		{"correlation_id", &f.CorrelationID},
@@ -223,6 +226,7 @@ func (f *JobFilter) Matches(j *Job) bool {
 		excludes(f.Batches, j.Batch),
 		excludes(f.ErrorKinds, errorKind),
 		len(f.ErrorKinds) > 0 && errorKind == "",
+		f.Error != "" && !errorContainsText(j.Error, strings.ToLower(f.Error)),
 		f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup,
 		f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion,
 		f.Retrying && !j.Retrying(),
@@ -305,10 +309,7 @@ func jobContainsText(j *Job, text string) bool {
 	if slices.ContainsFunc([]string{j.Type, j.Queue, j.CorrelationID}, hasText) || slices.ContainsFunc(j.Tags, hasText) {
 		return true
 	}
-	if j.Error != nil && (hasText(j.Error.Message) || hasText(j.Error.Kind)) {
-		return true
-	}
-	if _, hasClass := CutErrorClass(text); hasClass && j.Error != nil && hasText(j.Error.Summary()) {
+	if errorContainsText(j.Error, text) {
 		return true
 	}
 	for _, l := range j.Metadata {
@@ -317,4 +318,15 @@ func jobContainsText(j *Job, text string) bool {
 		}
 	}
 	return hasText(string(j.Payload))
+}
+
+// errorContainsText reports whether an error contains the given text, which must be lowercase. The error may be nil.
+func errorContainsText(e *job.Failure, text string) bool {
+	if e == nil {
+		return false
+	}
+
+	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), text) }
+	_, hasClass := CutErrorClass(text)
+	return hasText(e.Message) || hasText(e.Kind) || hasClass && hasText(e.Summary())
 }

@@ -50,6 +50,7 @@ func FilterParams() []rest.Param {
 		{Name: "agent", Kind: "list", Doc: "Only jobs whose current or last attempt is on one of these agents." + unindexedFilterDoc},
 		{Name: "schedule", Kind: "list", Doc: "Only jobs created by one of these schedules."},
 		{Name: "batch", Kind: "list", NumericIDs: true, Doc: "Only jobs in one of these batches."},
+		{Name: "error", Doc: "Only jobs whose last error contains this string, in any case. Unlike text, it does not search payloads." + unindexedFilterDoc},
 		{Name: "error_kind", Kind: "list", Doc: "Only jobs whose last error is of one of these kinds." + unindexedFilterDoc},
 		{Name: "error_group", Doc: "Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups."},
 		{Name: metadataParamPrefix + "*", Doc: "Only jobs with this metadata value. Put the key after the dot, as in meta.env=prod." + unindexedFilterDoc},
@@ -81,6 +82,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 	f.CorrelationID = q.NonEmptyString("correlation_id", job.MaxKeyBytes)
 	f.OrderingKey = q.NonEmptyString("ordering_key", job.MaxKeyBytes)
 	f.PinnedVersion = q.NonEmptyString("pinned_version", model.MaxPinBytes)
+	f.Error = q.NonEmptyString("error", rest.MaxSearchTextBytes)
 	f.Text = q.NonEmptyString("text", rest.MaxSearchTextBytes)
 	f.CreatedAfter = q.Timestamp("created_after", now)
 	f.CreatedBefore = q.Timestamp("created_before", now)

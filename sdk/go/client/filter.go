@@ -30,6 +30,8 @@ type Filter struct {
 	CorrelationID string
 	OrderingKey   string
 	ErrorKinds    []string
+	// Error selects jobs whose last error contains this string. The search ignores case.
+	Error string
 	// ErrorGroup selects one group of dead letters with similar errors. [DeadLettersService.Summary] lists
 	// the groups.
 	ErrorGroup string
@@ -79,6 +81,7 @@ func (f Filter) query() (url.Values, error) {
 	if f.Retrying {
 		set("retrying", "true")
 	}
+	set("error", f.Error)
 	set("error_group", f.ErrorGroup)
 	for key, value := range f.Metadata {
 		query.Add("meta."+key, value)

@@ -27,6 +27,8 @@ export interface JobFilter {
 	metadata?: Record<string, string>;
 	correlationId?: string;
 	orderingKey?: string;
+	/** Text to search for in the last error. It is not indexed. */
+	error?: string;
 	errorKind?: OneOrMany<string>;
 	errorGroup?: string;
 	/** Selects jobs that wait for another attempt after a failure. */
