@@ -155,13 +155,7 @@ func newEnrollmentCmd(a *app) *cobra.Command {
 		Use:     "enrollment",
 		Aliases: []string{"enrollments"},
 		Short:   "Approve and revoke enrolled agents",
-	}, newEnrollmentLsCmd(a), &cobra.Command{
-		Use:   "approve ID...",
-		Short: "Approve pending agents",
-		Long:  `Approve pending agents. First compare the key in "orrery agent enrollment ls" with the key in the agent's log.`,
-		Args:  agentIDArgs,
-		RunE:  runEForEachName(a, "agent %s approved\n", (*client.EnrollmentsService).Approve),
-	}, &cobra.Command{
+	}, newEnrollmentLsCmd(a), newEnrollmentApproveCmd(a), &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Disconnect agents and revoke their keys",
 		Long: `Disconnect agents and revoke their keys, or reject pending agents. A machine that still has
@@ -174,6 +168,24 @@ a usable join token can enroll under another ID, so also revoke that token.`,
 		Args:  agentIDArgs,
 		RunE:  runEForEachName(a, "enrollment of agent %s deleted\n", (*client.EnrollmentsService).Delete),
 	})
+}
+
+func newEnrollmentApproveCmd(a *app) *cobra.Command {
+	var keyID string
+	cmd := &cobra.Command{
+		Use:   "approve ID...",
+		Short: "Approve pending agents",
+		Long:  `Approve pending agents. To approve only the machine that you expect, pass the key in its log with --key.`,
+		Args:  oneOrMore("agent IDs"),
+	}
+	cmd.RunE = runEForEachName(a, "agent %s approved\n", func(s *client.EnrollmentsService, ctx context.Context, id string) error {
+		if cmd.Flags().Changed("key") {
+			return s.ApproveKey(ctx, id, keyID)
+		}
+		return s.Approve(ctx, id)
+	})
+	cmd.Flags().StringVar(&keyID, "key", "", "fail unless the agent is enrolled with the key that has this `id`")
+	return cmd
 }
 
 func newEnrollmentLsCmd(a *app) *cobra.Command {

@@ -55,9 +55,13 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 			Namespaced:  true,
 			Summary:     summary,
 			Description: description,
+			Params: []rest.Param{{
+				Name: "key_id",
+				Doc:  "The key that you have checked. If the agent has enrolled with another key, the request fails (409, enrollment_changed).",
+			}},
 			Returns:     "The enrollment was changed.",
 			CurlExample: "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
-			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, newCommand(x.Name), nil) }),
+			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, newCommand(x.Name), h.checkKeyID(x)) }),
 		}
 	}
 
@@ -97,6 +101,25 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 			"An agent with a valid join token can then enroll under the ID again.",
 			func(agent string) command.Command { return &command.DeleteEnrollment{Agent: agent} }),
 	}
+}
+
+// checkKeyID rejects a request whose key_id parameter is not the enrollment's current key.
+func (h *EnrollmentHandler) checkKeyID(x *rest.Exchange) error {
+	expected, isSet := x.Query.String("key_id")
+	if !isSet {
+		return nil
+	}
+	// A node that is behind may still have the enrollment that the client saw.
+	if err := h.CatchUpOnce(x); err != nil {
+		return err
+	}
+
+	enrollment := h.Machine.Enrollment(x.Key())
+	if enrollment == nil || enrollment.KeyID == expected { // the command reports a missing enrollment
+		return nil
+	}
+	return job.Errorf(job.Conflict, "enrollment_changed", "agent %s is enrolled with the key %s, not %q", x.Name, enrollment.KeyID, expected).
+		WithHint("nothing was changed; compare the key with the one in the agent's log, and try again")
 }
 
 // decodeEnrollment returns the command for a request, and the namespace that its join token names.

@@ -53,6 +53,14 @@ func (s *EnrollmentsService) Approve(ctx context.Context, agentID string) error 
 	return s.client.do(ctx, post(enrollmentPath(agentID)+"/approve", nil), nil)
 }
 
+// ApproveKey is like [EnrollmentsService.Approve], but fails with the code enrollment_changed unless the agent
+// is enrolled with the given key.
+func (s *EnrollmentsService) ApproveKey(ctx context.Context, agentID, keyID string) error {
+	r := post(enrollmentPath(agentID)+"/approve", nil)
+	r.query = url.Values{"key_id": {keyID}}
+	return s.client.do(ctx, r, nil)
+}
+
 // Revoke disconnects an agent and revokes its key, or rejects a pending agent. No agent can
 // use the ID until you call [EnrollmentsService.Delete].
 func (s *EnrollmentsService) Revoke(ctx context.Context, agentID string) error {
