@@ -58,6 +58,7 @@ const (
 	ConditionDeliveryFailing     = "delivery_failing"
 	ConditionQueuePaused         = "queue_paused"
 	ConditionTypePaused          = "type_paused"
+	ConditionLimitPaused         = "limit_paused"
 	ConditionApprovalsPending    = "approvals_pending"
 	ConditionDefinitionUnsafe    = "definition_unsafe"
 )
@@ -132,6 +133,8 @@ type Condition struct {
 	Queue string `json:"queue,omitempty"`
 	// Type is the affected job type.
 	Type string `json:"type,omitempty"`
+	// Limit is the key of the affected limit.
+	Limit string `json:"limit,omitempty"`
 	// Schedule is the affected schedule.
 	Schedule string `json:"schedule,omitempty"`
 	// Workflow is the affected workflow.

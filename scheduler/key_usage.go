@@ -28,14 +28,20 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	defer t.mu.Unlock()
 
 	usageByKey := make(map[string]*api.KeyUsage)
-	t.limiters.collectKeyUsage(namespace, prefix, t.attempts.prefetchedByTenant(), func(name string) *api.KeyUsage {
+	find := func(key model.Key) *api.KeyUsage {
+		keyNamespace, name := key.Split()
+		if keyNamespace != namespace || !strings.HasPrefix(name, prefix) {
+			return nil
+		}
 		usage := usageByKey[name]
 		if usage == nil {
 			usage = &api.KeyUsage{Key: name}
 			usageByKey[name] = usage
 		}
 		return usage
-	})
+	}
+	t.limiters.collectKeyUsage(namespace, t.attempts.prefetchedByTenant(), find)
+	t.gates.countPausedJobs(find)
 
 	for _, usage := range usageByKey {
 		uses = append(uses, *usage)
@@ -49,16 +55,8 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	return sliceutil.First(uses, limit), len(uses), nil
 }
 
-func (li *limiters) collectKeyUsage(
-	namespace, prefix string, prefetched map[*tenant]int, usageOf func(name string) *api.KeyUsage,
-) {
-	find := func(key model.Key) *api.KeyUsage {
-		if keyNamespace, name := key.Split(); keyNamespace == namespace && strings.HasPrefix(name, prefix) {
-			return usageOf(name)
-		}
-		return nil
-	}
-
+// collectKeyUsage adds the usage of each key to the entry that find returns. It skips a key for which find returns nil.
+func (li *limiters) collectKeyUsage(namespace string, prefetched map[*tenant]int, find func(model.Key) *api.KeyUsage) {
 	for key, sem := range li.semaphores {
 		if usage := find(key); usage != nil {
 			usage.Concurrency = cmp.Or(sem.declaredLimit, sem.requestedLimit)
@@ -99,8 +97,55 @@ func (li *limiters) collectKeyUsage(
 func addWaitingJobsToUsage(usage *api.KeyUsage, q *fairQueue) {
 	for _, lane := range q.lanes {
 		for _, link := range lane.groupLinks {
-			usage.Waiting += link.group.jobWindow.Len()
-			usage.WaitingIsLowerBound = usage.WaitingIsLowerBound || !link.group.jobWindow.HoldsAllJobs
+			addWaitingGroup(usage, link.group)
 		}
 	}
+}
+
+func addWaitingGroup(usage *api.KeyUsage, g *readyGroup) {
+	usage.Waiting += g.jobWindow.Len()
+	usage.WaitingIsLowerBound = usage.WaitingIsLowerBound || !g.jobWindow.HoldsAllJobs
+}
+
+// countPausedJobs counts the pending jobs of each paused key as waiting for that key, and for the pattern that pauses it.
+func (dg *dispatchGates) countPausedJobs(find func(model.Key) *api.KeyUsage) {
+	if len(dg.pausedLimits) == 0 {
+		return
+	}
+
+	for _, g := range dg.readyGroups.groups {
+		if dg.pausedLimit(g.constraints) == nil {
+			continue
+		}
+		for key := range dg.pausedKeysOf(g) {
+			if usage := find(key); usage != nil {
+				addWaitingGroup(usage, g)
+			}
+		}
+	}
+}
+
+// pausedKeysOf returns the paused keys and patterns that apply to g. It omits the key whose limit blocks g, because
+// collectKeyUsage counts g there.
+func (dg *dispatchGates) pausedKeysOf(g *readyGroup) map[model.Key]bool {
+	keys := map[model.Key]bool{}
+	var counted model.Key
+	add := func(key model.Key, blocker *dispatchBlocker) {
+		if limit := dg.pausedKeys.PausingLimitForKey(key); limit != nil {
+			keys[key] = true
+			keys[limit.ID()] = true
+		}
+		if g.blockedBy == blocker {
+			counted = key
+		}
+	}
+
+	for _, claim := range g.constraints.semaphoreClaims {
+		add(claim.key, &claim.dispatchBlocker)
+	}
+	for _, claim := range g.constraints.rateClaims {
+		add(claim.key, &claim.dispatchBlocker)
+	}
+	delete(keys, counted)
+	return keys
 }

@@ -17,6 +17,7 @@ func (s *Server) openHealthChecker(context.Context) error {
 		Definitions:  s.workflowDefinitionCache,
 		LocalStatus:  s.nodeStatus,
 		CheckChannel: s.checkChannel,
+		KeyUsage:     s.agentRelay.KeyUsage,
 		ClusterCAIDs: s.secrets.ClusterCAIDs,
 	}
 	if s.peerNetwork != nil {

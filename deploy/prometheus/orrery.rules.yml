@@ -58,7 +58,7 @@ groups:
       - alert: OrreryHealthUnknown
         expr: |
           count by (cluster) (
-            min by (cluster, kind) (orrery_health_unchecked{kind!~"queue_paused|type_paused|approvals_pending|jobs_held|jobs_awaiting_lease"}) == 1
+            min by (cluster, kind) (orrery_health_unchecked{kind!~"queue_paused|type_paused|limit_paused|approvals_pending|jobs_held|jobs_awaiting_lease"}) == 1
             unless on (cluster, kind) orrery_health_conditions > 0
           )
           unless max by (cluster) (orrery_health_conditions{kind=~"node_down|quorum_lost"}) > 0

@@ -44,6 +44,8 @@ type Config struct {
 	LocalStatus func() NodeStatus
 	// CheckChannel returns an error if this node cannot send to a channel. It must not block or reveal secrets.
 	CheckChannel func(*model.Channel) error
+	// KeyUsage asks the leader for the usage of up to limit keys with a prefix. A key that equals the prefix is first.
+	KeyUsage func(ctx context.Context, namespace, prefix string, limit int) ([]api.KeyUsage, int, error)
 	// ClusterCAIDs returns the key IDs of the cluster's CAs, starting with the one in use. It is nil without --tls-auto.
 	ClusterCAIDs func() []string
 	// CallNode sends an RPC to another member. It is nil on a standalone node.

@@ -42,7 +42,7 @@ func (f *findings) skip(kinds ...string) {
 // add records a condition. Unless the condition has an ID, add derives one from its kind and subject.
 func (f *findings) add(c api.Condition) {
 	if c.ID == "" {
-		parts := []string{c.Kind, c.Node, c.Namespace, c.Queue, c.Type, c.PinnedVersion, c.Schedule, c.Workflow, c.Step}
+		parts := []string{c.Kind, c.Node, c.Namespace, c.Queue, c.Type, c.Limit, c.PinnedVersion, c.Schedule, c.Workflow, c.Step}
 		c.ID = strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "/")
 	}
 	c.Cause = textutil.SingleLine(c.Cause)

@@ -14,7 +14,7 @@ func MaxSeverity(kind string) string {
 		api.ConditionNoAgent, api.ConditionCircuitOpen, api.ConditionHandlerNotReady,
 		api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing:
 		return api.SeverityCritical
-	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending,
+	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionLimitPaused, api.ConditionApprovalsPending,
 		api.ConditionJobsHeld, api.ConditionJobsAwaitingLease:
 		return api.SeverityInfo
 	}

@@ -44,6 +44,7 @@ var namespaceChecks = []struct {
 		[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused},
 		(*Checker).checkPendingJobs,
 	},
+	{[]string{api.ConditionLimitPaused}, (*Checker).checkPausedLimits},
 	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},
 	{[]string{api.ConditionScheduleHung, api.ConditionScheduleBlocked}, (*Checker).checkOpenWork},
 	{[]string{api.ConditionJobsHung}, (*Checker).checkHungJobs},

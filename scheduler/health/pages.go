@@ -45,6 +45,8 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "types", c.Type)
 	case api.ConditionTriggerFailed:
 		return itemPage(c, "workflows", c.Workflow)
+	case api.ConditionLimitPaused:
+		return itemPage(c, "limits", c.Limit)
 	case api.ConditionQueuePaused:
 		return itemPage(c, "queues", c.Queue)
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:

@@ -82,7 +82,7 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 
 func (n *namespace) addPause(c api.Condition, noun string, resume job.Action) {
 	c.Severity = api.SeverityInfo
-	c.Cause = fmt.Sprintf("%s cannot start because %s %s is paused.", textutil.FormatCount(c.Count, "job"), noun, resume.Subject)
+	c.Cause = fmt.Sprintf("%s cannot start because %s %s is paused.", formatJobCount(c.Count, c.CountIsLowerBound), noun, resume.Subject)
 	setFix(&c, "Run %s.", n.command(resume))
 	n.add(c)
 }

@@ -40,6 +40,7 @@ var summaryTexts = map[string]struct {
 	api.ConditionDeliveryFailing:     {"Alerts have $problems", job.ActionListAlerts.Action()},
 	api.ConditionQueuePaused:         {"$jobs cannot start because $queue are paused", job.ActionListQueues.Action()},
 	api.ConditionTypePaused:          {"$jobs cannot start because $type are paused", job.ActionListTypes.Action()},
+	api.ConditionLimitPaused:         {"$jobs cannot start because their limits are paused", job.ActionListLimits.Action()},
 	api.ConditionApprovalsPending:    {"Runs of $workflow are waiting for approval", job.ActionListRuns.Action().With("state", "running")},
 }
 
