@@ -7,6 +7,8 @@ const RolloutTag = "rollout"
 
 // RolloutTargets lists the agents that a step with an "agents" field works on.
 type RolloutTargets struct {
+	// UnreachableAfter is how long the step, or its rollback, waits for an offline agent whose work has started.
+	UnreachableAfter job.Duration `json:"unreachable_after,omitempty"`
 	// Step is the ID of the step.
 	Step string `json:"step"`
 	// Targets holds the targets, in their planned order. The list is empty until the step starts.
@@ -31,6 +33,10 @@ type RolloutTarget struct {
 	Error *job.RunError `json:"error,omitempty"`
 	// Rollback is one of running, restored or failed. Absent unless a rollback has reached the target and had something to undo.
 	Rollback RollbackState `json:"rollback,omitempty"`
+	// RollbackJob is the job that restores the target, if its rollback is a single job.
+	RollbackJob job.ID `json:"rollback_job,omitempty"`
+	// RollbackRun is the child run that restores the target, if its rollback is not a single job.
+	RollbackRun job.ID `json:"rollback_run,omitempty"`
 	// RollbackError is why the target could not be restored.
 	RollbackError *job.RunError `json:"rollback_error,omitempty"`
 }

@@ -150,7 +150,10 @@ func (ev *evaluator) requestRollback(m *model.RunMessage) {
 	case !status.CompensationRequested:
 		status.RollbackRule = model.RollbackAlways
 		ev.cancel(m)
+	default:
+		return
 	}
+	status.Reason = cmp.Or(m.Text, status.Reason)
 }
 
 // startRequestedRollback reopens the run if it has ended, and a user has requested a rollback that
@@ -179,10 +182,11 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	status.Recovery = &model.RollbackRecovery{ThenRollBack: kind == model.RunCompensate || ev.hasStartedRollback()}
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Outcome = job.RunCancelled
-		status.Reason = "the parent run requested compensation"
 		status.Output = nil
 		if ev.run.Parent == nil {
-			status.Reason = "a user requested a rollback"
+			status.Reason = cmp.Or(status.Reason, "a user requested a rollback")
+		} else {
+			status.Reason = "the parent run requested compensation"
 		}
 	}
 

@@ -49,6 +49,7 @@ func (d *Definition) Targets(r *model.Run, env Env, stepID string) (*api.Rollout
 		return result, nil
 	}
 
+	result.UnreachableAfter = st.Loop.Rollout.UnreachableAfter
 	v.eachTarget(s, func(target api.RolloutTarget, _ *model.RunItem) bool {
 		result.Targets = append(result.Targets, target)
 		return true
@@ -94,6 +95,8 @@ func (v *runView) findRollout(stepID string) (found *step) {
 func addRollbackResults(env Env, undo *step, targets []api.RolloutTarget) {
 	env.EachItem(undo.id, 0, func(row *model.RunItem) bool {
 		target := &targets[row.Item-1]
+		target.RollbackJob = row.Job
+		target.RollbackRun = row.Child
 		switch row.State {
 		case job.StepRunning:
 			target.Rollback = api.RollbackRunning
