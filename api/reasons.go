@@ -64,6 +64,8 @@ const (
 	ReasonQueued ReasonKind = "queued"
 	// ReasonOrdered means that an earlier job with the same ordering key has not finished.
 	ReasonOrdered ReasonKind = "ordered"
+	// ReasonJobsBehind means that later jobs with the same ordering key wait for this job.
+	ReasonJobsBehind ReasonKind = "jobs_behind"
 	// ReasonDeadline means that the run has a timeout.
 	ReasonDeadline ReasonKind = "deadline"
 	// ReasonDuplicate means that a submission matches an existing job.

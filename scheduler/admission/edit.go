@@ -1,8 +1,10 @@
 package admission
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
@@ -57,7 +59,7 @@ func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
 	if rejection != nil {
 		return rejection
 	}
-	return e.checkKeysUnchanged(j.Spec)
+	return cmp.Or(checkStartTime(j, e.change, job.TimeOf(time.Now())), e.checkKeysUnchanged(j.Spec))
 }
 
 // checkKeysUnchanged rejects a change that would alter the job's uniqueness digest or one of its

@@ -25,6 +25,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 				"You cannot change the payload or queue of a job that executes a workflow step (409, job_owned_by_run). " +
 				"You cannot change the payload of a job that has saved durable steps or a checkpoint (409, job_has_progress). " +
 				"To change the payload or queue of a job in the dead-letter queue, use POST /v1/dead-letters/retry. A job that moves to another queue keeps its age, so it does not go to the back of the new queue. " +
+				"A start time is rejected if it would have no effect, as for a job that is suspended in a durable step (400, job_not_delayed). " +
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
 				"An update is rejected if it would change a value used to detect duplicates of the job, or a key that was computed from an expression (400, key_changed).",
 			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
