@@ -114,6 +114,8 @@ export interface components {
                 createdAfter?: string;
                 /** @description Only jobs submitted before this time. */
                 createdBefore?: string;
+                /** @description Only jobs whose last error contains this string, in any case. Unlike text, it does not search payloads. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error?: string;
                 /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
                 errorGroup?: string;
                 /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
@@ -694,6 +696,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "correlationId": "json",
         "createdAfter": "json",
         "createdBefore": "json",
+        "error": "json",
         "errorGroup": "json",
         "errorKind": "json",
         "finishedAfter": "json",

@@ -1862,6 +1862,10 @@ export interface components {
             rollback?: string;
             /** @description Why the target could not be restored. */
             rollbackError?: components["schemas"]["RunError"];
+            /** Format: int64 */
+            rollbackJob?: number;
+            /** Format: int64 */
+            rollbackRun?: number;
             /**
              * Format: int64
              * @description The target's child run, if the step runs several steps or a workflow per agent.
@@ -1875,6 +1879,11 @@ export interface components {
             step: string;
             /** @description The targets, in their planned order. The list is empty until the step starts. */
             targets: components["schemas"]["RolloutTarget"][];
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            unreachableAfter?: string;
         };
         Run: {
             /** @description Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to that agent, unless their step has "pin: false". */

@@ -287,6 +287,9 @@ class JobFilter(TypedDict, total=False):
     as 24h."""
     created_before: datetime | timedelta | str
     """Only jobs submitted before this time."""
+    error: str
+    """Only jobs whose last error contains this string, in any case. Unlike text, it does not search
+    payloads. This filter is not indexed, so it requires a scan. See the scanned field of the response."""
     error_group: str
     """Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way.
     GET /v1/dead-letters lists the groups."""

@@ -1588,6 +1588,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             last_failed_at?: string;
+            limit?: string;
             /**
              * Format: int64
              * @description The number of conditions with the same cause that this one summarizes. Absent if it is not a summary.
@@ -1869,6 +1870,8 @@ export interface components {
                 created_after?: string;
                 /** @description Only jobs submitted before this time. */
                 created_before?: string;
+                /** @description Only jobs whose last error contains this string, in any case. Unlike text, it does not search payloads. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error?: string;
                 /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
                 error_group?: string;
                 /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
@@ -3607,6 +3610,8 @@ export interface components {
                 created_after?: string;
                 /** @description Only jobs submitted before this time. */
                 created_before?: string;
+                /** @description Only jobs whose last error contains this string, in any case. Unlike text, it does not search payloads. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error?: string;
                 /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
                 error_group?: string;
                 /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
@@ -3910,6 +3915,8 @@ export interface components {
                 created_after?: string;
                 /** @description Only jobs submitted before this time. */
                 created_before?: string;
+                /** @description Only jobs whose last error contains this string, in any case. Unlike text, it does not search payloads. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error?: string;
                 /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
                 error_group?: string;
                 /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
@@ -4498,6 +4505,10 @@ export interface components {
             rollback?: string;
             /** @description Why the target could not be restored. */
             rollback_error?: components["schemas"]["RunError"];
+            /** Format: int64 */
+            rollback_job?: number;
+            /** Format: int64 */
+            rollback_run?: number;
             /**
              * Format: int64
              * @description The target's child run, if the step runs several steps or a workflow per agent.
@@ -4511,6 +4522,11 @@ export interface components {
             step: string;
             /** @description The targets, in their planned order. The list is empty until the step starts. */
             targets: components["schemas"]["RolloutTarget"][];
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            unreachable_after?: string;
         };
         Run: {
             /** @description Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to that agent, unless their step has "pin: false". */
@@ -7492,7 +7508,7 @@ export interface Routes {
         response: Api<"Verification">;
     };
     "GET /v1/dead-letters": {
-        query: "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "ordering_key" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        query: "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error" | "error_kind" | "error_group" | "meta" | "correlation_id" | "ordering_key" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
         body: never;
         response: Api<"DeadLetters">;
     };
@@ -7517,17 +7533,17 @@ export interface Routes {
         response: Api<"Enrollment">;
     };
     "DELETE /v1/enrollments/{id}": {
-        query: "namespace";
+        query: "key_id" | "namespace";
         body: never;
         response: null;
     };
     "POST /v1/enrollments/{id}/approve": {
-        query: "namespace";
+        query: "key_id" | "namespace";
         body: never;
         response: null;
     };
     "POST /v1/enrollments/{id}/revoke": {
-        query: "namespace";
+        query: "key_id" | "namespace";
         body: never;
         response: null;
     };
@@ -7587,7 +7603,7 @@ export interface Routes {
         response: Api<"Identity">;
     };
     "GET /v1/jobs": {
-        query: "brief" | "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "ordering_key" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        query: "brief" | "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error" | "error_kind" | "error_group" | "meta" | "correlation_id" | "ordering_key" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
         body: never;
         response: Api<"JobList">;
     };

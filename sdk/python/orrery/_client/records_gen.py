@@ -1147,6 +1147,8 @@ class RolloutTarget(Record):
     to undo."""
     rollback_error: RunError | None
     """Why the target could not be restored."""
+    rollback_job: int | None
+    rollback_run: int | None
     run: int | None
     """The target's child run, if the step runs several steps or a workflow per agent."""
     state: str
@@ -1159,6 +1161,8 @@ class RolloutTargets(Record):
     """The ID of the step."""
     targets: list[RolloutTarget]
     """The targets, in their planned order. The list is empty until the step starts."""
+    unreachable_after: timedelta | None
+    """A duration such as 250ms, 30s, 1h30m or 7d."""
 
 
 class Run(RunBase):
