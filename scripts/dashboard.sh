@@ -2,6 +2,7 @@
 #
 # Checks the types, lint rules and formatting of the dashboard (httpapi/dashboard), and then tests
 # its pages in a browser against a real cluster. Needs Node.js 26 or later with npm, and Chromium.
+# Number fields are also tested in Firefox, if firefox-esr is installed or ORRERY_FIREFOX has its path.
 #
 #   scripts/dashboard.sh                     run all checks and tests
 #   scripts/dashboard.sh --run RE            run only the browser tests whose names match RE
@@ -61,6 +62,7 @@ if [[ -z $ORRERY_CHROMIUM ]]; then
 	exit 1
 fi
 export ORRERY_CHROMIUM
+export ORRERY_FIREFOX=${ORRERY_FIREFOX-$(command -v firefox-esr || true)}
 if [[ ${1-} == --screenshots ]]; then
 	cd ../..
 	timeout --foreground -k 10 900 node httpapi/dashboard/test/screenshots.js "${2?--screenshots needs a directory}"

@@ -49,6 +49,8 @@
 //   - routes.d.ts: derives the types of a request's query, body and response from its route
 //   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
 //   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView
+//   - form-inputs.js: the controls for numbers, lists and JSON; unsaved.js: asks before input is discarded
+//   - job-warnings.js: the warnings that the single and the bulk form of an action share
 //   - chart.js: TimeChart and Sparkline; time-range.js: TimePicker. web/pages/history.js combines them in HistoryCharts.
 //   - ansi.js: ANSI colors in log lines; ndjson.js: resumable NDJSON streams
 //   - dialog.js: openDialog, confirmDialog; form-dialog.js: openFormDialog; toast.js: toast, toastError
@@ -62,6 +64,8 @@
 //   - Write through Actions, openFormDialog or useForm, and list each form in test/forms.js. To edit a resource, pass
 //     the load option. A PUT without a revision only creates, and a DELETE needs the seen option.
 //   - Navigate after a write only in the leave option. List each confirmation in test/confirmations.js.
+//   - Change a value only when the user edits it. If input is outside a dialog and useForm, guard it with useUnsavedChanges.
+//   - Send the revision or key that the user saw, and word a result from the response.
 //   - Keep selected rows in the list's selection, which drops the rows that are no longer listed.
 //   - Let the route determine the types, and write Api<"Name"> where they cannot be inferred. Lint rejects any.
 //   - Request and offer only what the user's roles permit. test/pages/roles.js checks this for every page.

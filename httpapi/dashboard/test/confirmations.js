@@ -16,7 +16,7 @@ import { until, uploadArtifact } from "./harness.js";
  * @property {string | RegExp} button
  * @property {Record<string, object>} [shows]  Fields to replace in API responses, by path, for states that are hard to reach.
  * @property {() => Promise<unknown>} [before]  Runs on the page before the button is pressed.
- * @property {() => Promise<unknown>} [rival]  Changes what the action deletes, as another user would.
+ * @property {() => Promise<unknown>} [rival]  Changes what the action applies to, as another user would.
  * @property {boolean} [asksOnlyForReason]
  * @property {boolean} [isVariant]  Whether another entry has the same call site.
  */
@@ -87,9 +87,16 @@ export async function listConfirmations({ api, page, namespace, button, enter })
   await put("identities/" + identity, { roles: [{ role: "viewer", namespace }] });
   await post("tokens", { identity });
   await put("namespaces/" + spare);
-  const { token: join_token } = await post("join-tokens", { require_approval: true, max_uses: 3 });
-  for (const agent of ["web-1", "web-2"])
-    await post("enrollments", { join_token, agent, key_hash: randomBytes(32).toString("hex") });
+  const { token: join_token } = await post("join-tokens", { require_approval: true, max_uses: 9 });
+  const enroll = (/** @type {string} */ agent) =>
+    post("enrollments", { join_token, agent, key_hash: randomBytes(32).toString("hex") });
+  /** Replaces an agent's enrollment with a pending one that has another key. */
+  const enrollAgain = async (/** @type {string} */ agent) => {
+    await post(`enrollments/${agent}/revoke`);
+    await api("DELETE", "/v1/enrollments/" + agent);
+    await enroll(agent);
+  };
+  await Promise.all(["web-1", "web-2"].map(enroll));
   await post("enrollments/web-2/revoke");
 
   const health = (/** @type {object} */ fields) => ({
@@ -101,6 +108,7 @@ export async function listConfirmations({ api, page, namespace, button, enter })
   const advice = readFileSync(new URL("actions_gen.ndjson", import.meta.url), "utf8").split("\n");
   const advised = (/** @type {string} */ kind, /** @type {RegExp} */ button) => {
     const action = { ...JSON.parse(advice.find((line) => line.includes(`"${kind}"`)) ?? ""), namespace };
+    if (kind === "cancel_job") action.subject = String(listed); // the confirmation describes the job
     const suggestions = [{ text: "", parts: [{ text: "", action }] }];
     return { file: "advice-kinds.js", path: failed, button, shows: { [failed + "/explain"]: { suggestions } } };
   };
@@ -137,6 +145,7 @@ export async function listConfirmations({ api, page, namespace, button, enter })
     advised("promote_job", /^Run job/),
     advised("release_job", /^Release job/),
     advised("cancel_job", /^Cancel job/),
+    { ...advised("cancel_job", /^Cancel job/), file: "advice.js" },
     advised("run_schedule", /^Run .* now/),
     advised("restart_agent", /^Restart/),
     advised("resume_cluster", /^Resume the cluster/),
@@ -157,9 +166,10 @@ export async function listConfirmations({ api, page, namespace, button, enter })
     { file: "dead-letters.js", path: "dead-letters?filter=type%3Dfail", button: "Retry" },
     { file: "dead-letters-actions.js", path: "dead-letters?filter=type%3Dfail", button: "Delete" },
     { file: "dead-letters-actions.js", path: "dead-letters?filter=type%3Dfail", button: "Retry group" },
-    { file: "enrollment.js", path: "enrollment#web-1", button: "Approve" },
-    { file: "enrollment.js", path: "enrollment#web-1", button: "Reject" },
-    { file: "enrollment.js", path: "enrollment#web-2", button: "Delete" },
+    { file: "enrollment.js", path: "enrollment#web-1", button: "Approve", rival: () => enrollAgain("web-1") },
+    { file: "enrollment.js", path: "enrollment#web-1", button: "Reject", rival: () => enrollAgain("web-1") },
+    { file: "enrollment.js", path: "enrollment#web-2", button: "Delete",
+      rival: () => enrollAgain("web-2").then(() => post("enrollments/web-2/revoke")) },
     { file: "enrollment.js", path: "enrollment", button: "Revoke" },
     { file: "identities.js", path: "identities#" + identity, button: "Revoke" },
     { file: "identities.js", path: "identities#" + identity, button: "Delete",
@@ -210,6 +220,7 @@ export async function listConfirmations({ api, page, namespace, button, enter })
   const counts = {};
   for (const { file, isVariant } of confirmations) counts[file] = (counts[file] ?? 0) + (isVariant ? 0 : 1);
   assert.deepEqual(counts, countCallSites(), "add the new confirmation to test/confirmations.js");
+  page.on("dialog", (d) => d.accept()); // discards unsaved changes
   return confirmations;
 }
 

@@ -24,6 +24,9 @@ import { until } from "./harness.js";
  * @property {boolean} [isVariant]  Whether another entry has the same call site.
  */
 
+/** @param {Form} form */
+export const nameOf = (form) => `${form.file}: ${form.open?.join(", ") ?? form.submit}`;
+
 /**
  * Returns the number of matches in each page module that has any.
  * @param {RegExp} pattern
@@ -209,6 +212,29 @@ export async function interceptWrites({ page }, respond) {
   await page.route("**/v1/**", handle);
   return { writes, stop: () => page.unroute("**/v1/**", handle) };
 }
+
+/**
+ * Runs an action, refuses to discard anything if the page asks, and returns the question.
+ * @param {Pick<Tools, "page">} t
+ * @param {() => Promise<unknown>} action
+ */
+export async function refuseToDiscard({ page }, action) {
+  await page.removeAllListeners("dialog", { behavior: "ignoreErrors" });
+  const asked = page.waitForEvent("dialog").then((question) => question.dismiss().then(() => question.message()));
+  const [message] = await Promise.all([asked, action()]);
+  page.on("dialog", (question) => question.accept());
+  return message;
+}
+
+/**
+ * Makes the page reload its data, as it does when the change stream reconnects.
+ * @param {Pick<Tools, "page" | "namespace">} t
+ */
+export const refreshPage = ({ page, namespace }) =>
+  page.evaluate((name) => {
+    const changes = { at: "", leader: "", events: {}, changed: {}, all: true };
+    new BroadcastChannel("orrery.feed." + name).postMessage({ changes });
+  }, namespace);
 
 /** @param {import("playwright-core").Route} route */
 export const reject = (route) =>

@@ -10,6 +10,7 @@ import { openBrowser, openTab } from "./browser.js";
 import { clusterTests } from "./cluster.js";
 import { apiClient, startCluster } from "./harness.js";
 import { historyTests, openHistoryTab } from "./history.js";
+import { checkNumberFieldsInFirefox, firefoxPath } from "./numbers.js";
 import { watchTests } from "./watch.js";
 
 /**
@@ -75,6 +76,8 @@ describe("dashboard", () => {
       for (const f of Object.values(tests))
         test(`${file.replace(".js", "")}: ${f.name.replaceAll("_", " ")}`, () => run(f));
   });
+  const skip = !firefoxPath && "Firefox is not installed";
+  test("firefox: number fields keep their digits", { skip }, () => run(checkNumberFieldsInFirefox));
   for (const f of historyTests)
     test("history: " + f.name.replaceAll("_", " "), async () => runInTab(await openHistoryTab(browser, cluster), f));
   for (const f of watchTests) test("watch: " + f.name.replaceAll("_", " "), () => run(f));

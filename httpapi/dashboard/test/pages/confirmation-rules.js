@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { violations } from "../axe.js";
 import { findOpener, listConfirmations } from "../confirmations.js";
-import { expectSessionEnd, interceptWrites, reject } from "../forms.js";
+import { expectSessionEnd, interceptWrites, refuseToDiscard, reject } from "../forms.js";
 import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
@@ -54,6 +54,33 @@ export async function an_action_asks_first_and_acts_once(t) {
     await expectText("rejected by the test");
     assert.equal(writes.length, 1);
     assert.equal(await dialog.count(), 0);
+    assert.equal(await page.locator(".toast.done").count(), 0, "a rejected write was reported as a success");
+  });
+}
+
+/** @param {Tools} t */
+export async function a_reason_is_sent_and_never_dropped_without_asking(t) {
+  const { page, dialog, enter, confirm } = t;
+  await forEachConfirmation(t, async (confirmation) => {
+    const { opener, writes } = await intercept(t, confirmation, reject);
+    await enter(opener);
+    await dialog.waitFor();
+    const reason = dialog.getByLabel("Reason");
+    if (!(await reason.count())) return;
+
+    await reason.fill("a full disk");
+    await refuseToDiscard(t, () => page.keyboard.press("Escape"));
+    await confirm();
+    assert.equal((await until(() => writes[0])).postDataJSON().reason, "a full disk");
+    await t.expectText("rejected by the test");
+
+    if (confirmation.file === "jobs-bulk.js") return; // the selection ends with the attempt
+    await enter(opener);
+    assert.equal(await reason.inputValue(), "a full disk");
+    await t
+      .button(/^(Cancel|Back)$/, dialog)
+      .first()
+      .click();
   });
 }
 
@@ -71,9 +98,9 @@ export async function an_unknown_outcome_stays_unknown(t) {
 }
 
 /** @param {Tools} t */
-export async function a_deletion_spares_what_has_changed(t) {
+export async function an_action_spares_what_has_changed(t) {
   const { page, enter, confirm, dialog } = t;
-  // Tokens and finished batches never change, and an enrollment holds no data.
+  // Tokens, join tokens and finished batches never change.
   const unchanging = ["batch.js", "enrollment.js", "tokens.js"];
   await forEachConfirmation(t, async (confirmation) => {
     if (!confirmation.rival) {
@@ -88,7 +115,7 @@ export async function a_deletion_spares_what_has_changed(t) {
     await dialog.waitFor();
     await confirmation.rival();
     await confirm();
-    await page.locator(".toast.error", { hasText: "has changed since" }).waitFor();
+    await page.locator(".toast.error", { hasText: /has changed since|is enrolled with the key/ }).waitFor();
   });
 }
 

@@ -44,6 +44,7 @@ export async function the_form_is_filled_in_from_the_last_job({ page, api, names
   await visit("jobs/new?type=echo");
   const fill = button("Fill in from last job");
   await page.locator("#job-payload").fill("{not JSON");
+  page.once("dialog", (question) => question.accept()); // replaces the typed payload
   await fill.click();
   await until(async () => (await page.locator("#job-payload").inputValue()) === prettyPayload);
 

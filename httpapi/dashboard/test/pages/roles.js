@@ -9,7 +9,7 @@ import { until } from "../harness.js";
 
 /** Matches the labels of the buttons that only read data or change the view. */
 const readOnly =
-  /^(Close details|\d.*|All( runs)?|Scheduled|Pending|Active|Retrying|Completed|Failed|Cancelled|Failing|Paused|Timeline|Map|List|Graph|Definition|Versions|Workflows|View( workflow)?|Previous|Next|Load older|Copy|Fill in from last job|Download|Export|Switch|Show .*|Sort by .*|Custom|Choose columns|Saved searches|Edit as JSON|Wrap|Follow|Zoom .*|Clear filter|Refresh)( \d+)?$/;
+  /^(Close details|\d.*|All( runs)?|Scheduled|Pending|Active|Retrying|Completed|Failed|Cancelled|Failing|Paused|Timeline|Map|List|Graph|Definition|Versions|Workflows|View( workflow)?|Previous|Next|Load older|Copy|Fill in from last job|Download|Export|Switch|Show .*|Sort by .*|Custom|Choose columns|Saved searches|Edit as JSON|Use (an )?empty .*|Wrap|Follow|Zoom .*|Clear filter|Refresh)( \d+)?$/;
 
 /**
  * Signs in as a new identity whose roles are in the test's namespace, and returns its name.

@@ -2,13 +2,20 @@
 
 import assert from "node:assert/strict";
 import { violations } from "../axe.js";
-import { countInPages, expectSessionEnd, fieldOf, interceptWrites, listForms, openForm, reject } from "../forms.js";
+import {
+  countInPages,
+  expectSessionEnd,
+  fieldOf,
+  interceptWrites,
+  listForms,
+  nameOf,
+  openForm,
+  reject,
+} from "../forms.js";
 import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 /** @typedef {import("../forms.js").Form} Form */
-
-const nameOf = (/** @type {Form} */ form) => `${form.file}: ${form.open?.join(", ") ?? form.submit}`;
 
 /**
  * Returns the strings, numbers and booleans in a JSON value, except those in the named fields.
@@ -239,6 +246,7 @@ export async function a_double_click_or_enter_acts_once(t) {
     await scope.getByText("rejected by the test").waitFor();
     await stop();
     assert.equal(writes.length, 1, nameOf(form));
+    assert.equal(await page.locator(".toast.done").count(), 0, `${nameOf(form)} reports a rejected write as a success`);
   }
 
   // The second Enter would confirm the dialog that the first one has opened.

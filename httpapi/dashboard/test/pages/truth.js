@@ -22,9 +22,7 @@ export async function a_job_that_waits_for_a_signal_is_not_run_or_retried_unaske
   assert.ok(await button("Retry").isDisabled());
   await button("Scheduled 1").click();
   await button("Select all").click();
-  await button("Retry 1").click();
-  await t.confirm();
-  await t.expectText("0 jobs retried");
+  assert.ok(await button("Retry 0").isDisabled());
   await assert.rejects(shell(`orrery job promote ${id} --namespace ${t.namespace}`), /stop waiting for signal/);
 }
 

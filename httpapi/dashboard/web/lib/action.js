@@ -77,6 +77,9 @@ export async function performAction(action) {
   return false;
 }
 
+/** The reason that was entered for the latest action that did not succeed. Its next confirmation starts with it. */
+let unsent = { path: "", reason: "" };
+
 /**
  * @template R
  * @param {Action<R>} offered
@@ -93,7 +96,9 @@ async function confirmAndSend(offered) {
 
   let call = { ...where, ...action.call };
   if (confirm || reason || danger || call.method === "DELETE") {
-    const why = await confirmDialog({ title: yes, text: confirm, yes, danger, reason });
+    const draft = unsent.path === call.path ? unsent.reason : "";
+    const why = await confirmDialog({ title: yes, text: confirm, yes, danger, reason, draft });
+    unsent = { path: call.path, reason: why ?? "" };
     if (why === null) return false;
     const hasChanged = reviewed && !reviewed.call && (await review())?.confirm !== reviewed.confirm;
     if (hasChanged) {
@@ -104,6 +109,7 @@ async function confirmAndSend(offered) {
   }
 
   const response = await mutate(call.method === "DELETE" ? await ifUnchanged(call, action.seen) : call);
+  if (unsent.path === call.path) unsent = { path: "", reason: "" };
   if (action.done) {
     const revision = fieldOf(response, "revision");
     const inverse = undo && typeof revision === "number" && atRevision({ ...where, ...undo }, revision);

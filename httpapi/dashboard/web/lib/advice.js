@@ -4,12 +4,24 @@ import { html } from "./ui.js";
 import { hasPermission } from "./access.js";
 import { Actions } from "./action.js";
 import { adviceText, offers } from "./advice-kinds.js";
-import { namespace } from "./api.js";
+import { get, namespace, path, request } from "./api.js";
 import { Sentence } from "./format.js";
+import { describeFailures, jobWarnings } from "./job-warnings.js";
 import { Link } from "./link.js";
 import { currentRoute, link, parseRoute } from "./router.js";
 
 /** @import { Api } from "./api_gen.js" */
+
+/**
+ * Describes a job that another page suggests cancelling.
+ * @param {string} id
+ */
+async function reviewCancellation(id) {
+  const job = await get(path("/v1/jobs/{id}", id));
+  const sentences = [`Job ${id} has the type ${job.type}.`, ...jobWarnings("cancel", job), describeFailures(job)];
+  // With a call, the user is not asked again after each further attempt.
+  return { confirm: sentences.join(" "), call: request("POST", path("/v1/jobs/{id}/cancel", id)) };
+}
 
 /**
  * Renders a button or a link for each action, except those that belong to the open page, which has its own.
@@ -29,7 +41,8 @@ export function AdviceActions({ parts = [] }) {
     const needs = button?.needs ?? "operate";
     if (button && inNamespace && !action.placeholders && hasPermission(needs, button.on)) {
       const call = { method: action.method, path: action.path, body: action.body && JSON.parse(action.body) };
-      buttons.set(button.label, { ...button, needs, call, cli: action.command });
+      const review = action.kind === "cancel_job" ? () => reviewCancellation(action.subject ?? "") : undefined;
+      buttons.set(button.label, { ...button, needs, call, cli: action.command, review });
     } else if (!terms.length || hasPermission("view")) {
       links.set(href, view);
     }

@@ -159,13 +159,32 @@ export async function readJson(response) {
 export const getResponse = (path, query, { accept = "*/*", signal, headers } = {}) =>
   fetchResponse(request("GET", path, { query, headers: { Accept: accept, ...headers } }), signal);
 
+/** How long a read may take, in milliseconds. A frozen node accepts connections and never responds. */
+const readTimeout = 30_000;
+
+/**
+ * Calls read with a signal that also aborts after readTimeout, and reports that as a temporary Problem.
+ * @template T
+ * @param {AbortSignal | undefined} signal
+ * @param {(signal: AbortSignal) => Promise<T>} read
+ */
+async function withReadTimeout(signal, read) {
+  const timeout = AbortSignal.timeout(readTimeout);
+  try {
+    return await read(signal ? AbortSignal.any([signal, timeout]) : timeout);
+  } catch (err) {
+    throw timeout.aborted ? new Problem({ status: 0, detail: "The node is not responding." }) : err;
+  }
+}
+
 /**
  * @template {Path<"GET">} P
  * @param {P} path
  * @param {QueryOf<"GET", P>} [query]
  * @param {AbortSignal} [signal]
  */
-export const get = (path, query, signal) => send(request("GET", path, { query }), signal);
+export const get = (path, query, signal) =>
+  withReadTimeout(signal, (signal) => send(request("GET", path, { query }), signal));
 
 /**
  * Works like get(), but resolves to undefined if the resource does not exist.
@@ -187,12 +206,13 @@ export const getIfExists = (path) =>
  * @param {QueryOf<"GET", P> | undefined} query
  * @param {AbortSignal} signal
  */
-export async function getWithCost(path, query, signal) {
-  const response = await getResponse(path, query, { accept: "application/json", signal });
-  const cost = /\bsearch;dur=([\d.]+)/.exec(response.headers.get("Server-Timing") ?? "")?.[1];
-  const data = /** @type {ResponseOf<"GET", P>} */ (parseJson(await response.text()));
-  return { data, cost: Number(cost ?? 0) };
-}
+export const getWithCost = (path, query, signal) =>
+  withReadTimeout(signal, async (signal) => {
+    const response = await getResponse(path, query, { accept: "application/json", signal });
+    const cost = /\bsearch;dur=([\d.]+)/.exec(response.headers.get("Server-Timing") ?? "")?.[1];
+    const data = /** @type {ResponseOf<"GET", P>} */ (parseJson(await response.text()));
+    return { data, cost: Number(cost ?? 0) };
+  });
 
 /** @param {string} text */
 export const shellQuote = (text) => (/^[\w./:=@%+,-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);

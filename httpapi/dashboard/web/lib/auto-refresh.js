@@ -25,6 +25,15 @@ const deferredSearches = signal(/** @type {Date[]} */ ([]));
 /** Reports whether some data on screen is known to be out of date, and will not be reloaded for a while. */
 export const isRefreshDelayed = () => deferredSearches.value.length > 0;
 
+/** A reload that takes longer than this many milliseconds leaves the data on screen outdated. */
+export const overdueAfter = 5000;
+
+/** Holds the time of the last successful load of each piece of data whose reload is overdue or has failed. */
+const outdated = signal(/** @type {Map<object, number>} */ (new Map()));
+
+/** Returns the Unix time in milliseconds of the oldest data that could not be reloaded, or Infinity if there is none. */
+export const outdatedSince = () => Math.min(...outdated.value.values());
+
 /** Warns that the search results may be stale, and offers a button to refresh them. */
 export function StaleSearchNotice() {
   const [oldest] = deferredSearches.value;
@@ -42,7 +51,8 @@ export function StaleSearchNotice() {
  *
  * The returned object has three functions: again() requests a refresh, invalidate() reports a change
  * that the change stream does not cover, and end() stops refreshing.
- * @param {() => Promise<number>} f  Loads the data and returns the node's search time in milliseconds.
+ * @param {() => Promise<number | null>} f  Loads the data and returns the node's search time in milliseconds, or null
+ *   if it failed and the old data remains on screen.
  * @param {(c: import("./changes.js").Changes) => boolean} matters
  * @param {number} [every]  The polling interval in milliseconds, if the data must also be reloaded without a change.
  */
@@ -63,6 +73,13 @@ export function autoRefresh(f, matters, every = Infinity) {
     if (is !== all.includes(last.date))
       deferredSearches.value = is ? [...all, last.date] : all.filter((d) => d !== last.date);
   };
+  let loadedAt = 0;
+  const setOutdated = (/** @type {boolean} */ is) => {
+    const all = new Map(outdated.peek());
+    if (is && loadedAt && !ended) all.set(f, loadedAt);
+    else all.delete(f);
+    if (all.size !== outdated.peek().size) outdated.value = all;
+  };
   const plan = () => {
     clearTimeout(timer);
     if (ended || busy || document.hidden) return;
@@ -75,7 +92,13 @@ export function autoRefresh(f, matters, every = Infinity) {
   const run = async () => {
     [asked, changed, busy] = [false, false, true];
     const began = performance.now();
-    const cost = await f();
+    const overdue = setTimeout(setOutdated, overdueAfter, true);
+    const result = await f();
+    clearTimeout(overdue);
+    setOutdated(result === null);
+    if (result !== null) loadedAt = Date.now();
+
+    const cost = result ?? 0;
     const at = performance.now();
     // Base the delays on the faster of the last two loads. A single slow one may only mean
     // that the node was briefly busy.
@@ -107,6 +130,7 @@ export function autoRefresh(f, matters, every = Infinity) {
       ended = true;
       clearTimeout(timer);
       defer(false);
+      setOutdated(false);
       unsubscribe();
       document.removeEventListener("visibilitychange", plan);
     },

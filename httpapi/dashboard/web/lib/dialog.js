@@ -2,6 +2,7 @@
 
 import { html, signal, useId, useLayoutEffect, useRef, useState } from "./ui.js";
 import { Icon } from "./icons.js";
+import { useGuard } from "./unsaved.js";
 
 /** @import { Children, FieldEvent } from "./ui.js" */
 
@@ -47,6 +48,7 @@ function Dialog({ of }) {
   const element = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const result = useRef(/** @type {unknown} */ (undefined));
   const title = useId();
+  const guard = useGuard();
   useLayoutEffect(() => {
     const before = document.activeElement;
     element.current?.showModal();
@@ -57,13 +59,23 @@ function Dialog({ of }) {
   }, []);
   const close = (/** @type {unknown} */ value = undefined) => {
     result.current = value;
+    guard.isActive = false;
     element.current?.close();
   };
   // A request that is under way cannot be withdrawn, so its form stays until it has an outcome.
   const isBusy = () => !!element.current?.querySelector("[aria-busy=true]");
-  // A dialog with buttons holds input or something that is shown once, which a stray click must not discard.
+  // A dialog with buttons holds input or something that is shown once, which a stray click or key must not discard.
+  const hasButtons = () => !!element.current?.querySelector("footer");
   const onMouseDown = (/** @type {MouseEvent} */ e) =>
-    e.target === element.current && e.detail < 2 && !element.current?.querySelector("footer") && close();
+    e.target === element.current && e.detail < 2 && !hasButtons() && close();
+  const dismiss = (/** @type {Event} */ e) => {
+    e.preventDefault();
+    if (!isBusy() && (!guard.isActive || confirm(guard.question))) close();
+  };
+  // Browsers do not let a page cancel the second Escape in a row, unless it handles the key itself.
+  const onKeyDown = (/** @type {KeyboardEvent} */ e) => {
+    if (e.key === "Escape" && !e.defaultPrevented && !e.isComposing) dismiss(e);
+  };
   const closed = () => {
     dialogs.value = dialogs.value.filter((d) => d !== of);
     of.resolve(result.current);
@@ -73,13 +85,15 @@ function Dialog({ of }) {
     class=${of.wide ? "wide" : ""}
     aria-labelledby=${title}
     onClose=${closed}
-    onCancel=${(/** @type {Event} */ e) => isBusy() && e.preventDefault()}
+    onCancel=${(/** @type {Event} */ e) => e.target === element.current && dismiss(e)}
+    onKeyDown=${onKeyDown}
+    onInput=${() => void (guard.isActive = hasButtons())}
     onMouseDown=${onMouseDown}
   >
     <div class="dialog">
       <header>
         <h2 id=${title}>${of.title}</h2>
-        <button type="button" class="plain" aria-label="Close" onClick=${() => isBusy() || close()}>
+        <button type="button" class="plain" aria-label="Close" onClick=${dismiss}>
           <${Icon} name="close" />
         </button>
       </header>
@@ -91,16 +105,17 @@ function Dialog({ of }) {
 /**
  * Asks the user to confirm an action. The promise resolves to null if the user declines. Otherwise
  * it resolves to the reason that the user entered, which may be empty.
- * @param {{title: string, text?: Children, yes: string, danger?: boolean | undefined, reason?: boolean | undefined}} question
+ * @param {{title: string, text?: Children, yes: string, danger?: boolean | undefined, reason?: boolean | undefined, draft?: string | undefined}} question
+ *   draft is the reason with which the field starts.
  * @returns {Promise<string | null>}
  */
 export async function confirmDialog(question) {
   return (await openDialog(question.title, (close) => html`<${ConfirmForm} ...${question} close=${close} />`)) ?? null;
 }
 
-/** @param {{text?: Children, yes: string, danger?: boolean, reason?: boolean, close: (result?: string) => void}} props */
-function ConfirmForm({ text, yes, danger, reason, close }) {
-  const [why, setWhy] = useState("");
+/** @param {{text?: Children, yes: string, danger?: boolean, reason?: boolean, draft?: string, close: (result?: string) => void}} props */
+function ConfirmForm({ text, yes, danger, reason, draft = "", close }) {
+  const [why, setWhy] = useState(draft);
   return html`<form
     method="dialog"
     onSubmit=${(/** @type {Event} */ e) => {

@@ -5,7 +5,8 @@ import { html, useEffect, useRef } from "./ui.js";
 import { showCommands } from "./action.js";
 import { namespace } from "./api.js";
 import { openDialog } from "./dialog.js";
-import { initialValue, JsonInput, SchemaField, withoutPasswords } from "./form.js";
+import { initialValue, SchemaField, withoutPasswords } from "./form.js";
+import { JsonInput } from "./form-inputs.js";
 import { useForm } from "./form-state.js";
 import { toast } from "./toast.js";
 
@@ -25,6 +26,7 @@ import { toast } from "./toast.js";
  * @property {((unsaved?: Value) => Promise<Loaded>) | undefined} [load]  Loads the resource to edit, in place of value. The form
  *   saves only over the revision that it has loaded.
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, such as "/input".
+ * @property {boolean} [allowsEmpty]  Whether a field can be an empty string or list. Set it for a user's schema.
  * @property {string} yes  The label of the submit button.
  * @property {(value: Value, before: Value) => ApiRequest<R>} call
  * @property {import("./form-state.js").FormOptions<Value, R>["prepare"]} [prepare]
@@ -90,6 +92,7 @@ function Form({ of, start, outcome, close }) {
       onChange=${form.setValue}
       pointer=${pointer}
       errors=${form.errors}
+      allowsEmpty=${of.allowsEmpty}
     />
     ${form.status}
     <footer ref=${footer}>
@@ -102,9 +105,17 @@ function Form({ of, start, outcome, close }) {
 
 /**
  * Renders the fields of a schema, or a single JSON input if the schema has no properties.
- * @param {{schema: Schema | null | undefined, value: unknown, onChange: (value: unknown) => void, pointer?: string, errors?: import("./form.js").Errors, title?: string}} props
+ * @param {{schema: Schema | null | undefined, value: unknown, onChange: (value: unknown) => void, pointer?: string, errors?: import("./form.js").Errors, title?: string, allowsEmpty?: boolean}} props
  */
-export function SchemaOrJsonField({ schema, value, onChange, pointer = "", errors = [], title = "Input" }) {
+export function SchemaOrJsonField({
+  schema,
+  value,
+  onChange,
+  pointer = "",
+  errors = [],
+  title = "Input",
+  allowsEmpty,
+}) {
   if (schema?.properties && Object.keys(schema.properties).length) {
     return html`<${SchemaField}
       schema=${schema}
@@ -112,6 +123,7 @@ export function SchemaOrJsonField({ schema, value, onChange, pointer = "", error
       onChange=${onChange}
       pointer=${pointer}
       errors=${errors}
+      allowsEmpty=${allowsEmpty}
     />`;
   }
   return html`<label class="field">

@@ -10,7 +10,7 @@ import { atRevision, mutate, withoutOverwrite } from "./mutate.js";
 import { repeatWindow } from "./repeat-guard.js";
 import { currentRoute } from "./router.js";
 import { toastError } from "./toast.js";
-import { allowLeave } from "./unsaved.js";
+import { allowLeave, useGuard } from "./unsaved.js";
 
 /** @import { Schema } from "./openapi.js" */
 /** @import { ApiRequest } from "./routes.js" */
@@ -49,6 +49,7 @@ export function useForm({ title, start, load, schema, call, prepare, then, leave
   const [value, setValue] = useState(start.value);
   const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
   const [busy, setBusy] = useState(false);
+  const guard = useGuard();
   const life = useRef({ isMounted: true, ignoresUntil: 0, namespace: namespace.value }).current;
   const element = useRef(/** @type {HTMLElement | null} */ (null));
   const isSending = busy && !problem;
@@ -107,6 +108,7 @@ export function useForm({ title, start, load, schema, call, prepare, then, leave
         if (undo && !mayHaveApplied(err)) await undo();
         throw err;
       });
+      guard.isActive = false;
       then(response);
       if (leave && life.isMounted) {
         allowLeave();
@@ -144,6 +146,7 @@ export function useForm({ title, start, load, schema, call, prepare, then, leave
     attributes: {
       ref: element,
       "aria-busy": isSending,
+      onInput: () => void (guard.isActive = true),
       onSubmit: (/** @type {Event} */ e) => {
         e.preventDefault();
         void send();

@@ -1,7 +1,8 @@
 // Renders forms from JSON Schema. Values that have no dedicated input type are edited as JSON.
 
-import { html, useEffect, useId, useRef, useState } from "./ui.js";
-import { fieldText, isJsonObject, parseJson, parseNumber, prettyJson, sameJson } from "./json.js";
+import { html, useId, useRef } from "./ui.js";
+import { JsonInput, ListInput, NumberInput } from "./form-inputs.js";
+import { fieldText, isJsonObject, parseJson, sameJson } from "./json.js";
 
 /** @import { Api } from "./api_gen.js" */
 /** @import { Schema } from "./openapi.js" */
@@ -19,6 +20,7 @@ import { fieldText, isJsonObject, parseJson, parseNumber, prettyJson, sameJson }
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, used to match errors to fields.
  * @property {Errors} [errors]
  * @property {boolean} [partial]  Whether other controls show the value's fields that the schema omits.
+ * @property {boolean} [allowsEmpty]  Whether an empty string or list differs from an omitted one, as in a user's schema.
  */
 
 // The browser cannot point out an invalid field inside a closed section, so the form would silently not submit.
@@ -37,6 +39,15 @@ const isScalar = (s) => ["string", "number", "integer"].includes(typeOf(s)) && !
 
 /** @param {Schema} s */
 const hasFields = (s) => typeOf(s) === "object" && Object.keys(s.properties ?? {}).length > 0;
+
+/**
+ * Returns the value that a blank control can stand for, other than none: an empty string or an empty list.
+ * @param {Schema} s
+ */
+function emptyValue(s) {
+  if (typeOf(s) === "string" && !s.enum && s.format !== "binary") return "";
+  return typeOf(s) === "array" && s.items && isScalar(s.items) ? [] : undefined;
+}
 
 /**
  * Returns the initial form value for a schema, built from its default and const keywords.
@@ -125,9 +136,15 @@ export function SchemaField(props) {
   );
   if (hasFields(s) && canShow(s, value)) return html`<${ObjectField} ...${props} />`;
   const about = [s.description, ...wrong.map((e) => e.detail)].filter(Boolean).length ? id + "-about" : undefined;
+  const empty = props.allowsEmpty ? emptyValue(s) : undefined;
+  const isEmpty = empty !== undefined && sameJson(value, empty);
+  // Clearing a field must not bring back the default that the user has just removed.
+  const change = (/** @type {unknown} */ next) =>
+    onChange(next === undefined && s.default !== undefined ? empty : next);
   return html`<div class="field">
     <label for=${id}>${s.title ?? name}${required && html`<span class="required" title="Required"> *</span>`}</label>
-    <${Input} ...${props} id=${id} about=${about} invalid=${wrong.length > 0} value=${value} onChange=${onChange} />
+    <${Input} ...${props} id=${id} about=${about} invalid=${wrong.length > 0} isEmpty=${isEmpty} onChange=${change} />
+    ${empty !== undefined && html`<${EmptyToggle} ...${props} empty=${empty} isEmpty=${isEmpty} />`}
     ${
       about &&
       html`<div id=${about}>
@@ -138,11 +155,28 @@ export function SchemaField(props) {
   </div>`;
 }
 
+/**
+ * Renders the button that switches a blank control between an empty value and none.
+ * @param {FieldProps & {empty: unknown, isEmpty: boolean}} props
+ */
+function EmptyToggle({ schema, value, onChange, required, empty, isEmpty }) {
+  const button = (/** @type {string} */ label, /** @type {unknown} */ next) =>
+    html`<button type="button" class="plain small" onClick=${() => onChange(next)}>${label}</button>`;
+  const hasDefault = schema.default !== undefined;
+  if (isEmpty && hasDefault) return !sameJson(schema.default, empty) && button("Use the default", initialValue(schema));
+  if (isEmpty) return !required && button("Use no value", undefined);
+  const mayBeEmpty = !schema.minLength && !schema.minItems && (hasDefault || required);
+  return value === undefined && mayBeEmpty && button(empty === "" ? "Use empty text" : "Use an empty list", empty);
+}
+
 /** @param {FieldProps & {value: Record<string, unknown> | undefined}} props */
-function ObjectField({ schema, value, onChange, name, required: needed, pointer = "", errors = [], partial }) {
+function ObjectField(props) {
+  const { schema, value, onChange, name, required: needed, pointer = "", errors = [], partial, allowsEmpty } = props;
   // A field that the schema lacks is sent too, so it needs a control. The control stays while the user empties it.
-  const others = useRef(/** @type {Record<string, Schema>} */ ({})).current;
-  for (const key of partial ? [] : Object.keys(value ?? {})) others[key] = {};
+  const edited = useRef(/** @type {Set<string>} */ (new Set())).current;
+  const otherNames = partial ? [] : [...edited, ...Object.keys(value ?? {})];
+  /** @type {Record<string, Schema>} */
+  const others = Object.fromEntries(otherNames.map((key) => [key, {}]));
   const properties = { ...schema.properties, ...others, ...schema.properties };
   // An unticked box alone does not fill in an optional object.
   const isBlank = (/** @type {Record<string, unknown>} */ fields) =>
@@ -166,7 +200,9 @@ function ObjectField({ schema, value, onChange, name, required: needed, pointer 
         value=${value?.[key]}
         pointer=${`${pointer}/${key.replaceAll("~", "~0").replaceAll("/", "~1")}`}
         errors=${errors}
+        allowsEmpty=${allowsEmpty}
         onChange=${(/** @type {unknown} */ v) => {
+          if (!schema.properties?.[key]) edited.add(key);
           const next = { ...value, [key]: v };
           if (v === undefined) delete next[key];
           onChange(name && !needed && isBlank(next) ? undefined : next);
@@ -180,15 +216,21 @@ function ObjectField({ schema, value, onChange, name, required: needed, pointer 
   </fieldset>`;
 }
 
-/** @param {FieldProps & {id: string, about?: string, invalid: boolean}} props */
-function Input({ schema: s, value, onChange, id, about, invalid, required }) {
+/** @param {FieldProps & {id: string, about?: string, invalid: boolean, isEmpty: boolean}} props */
+function Input({ schema: s, value, onChange, id, about, invalid, required, isEmpty }) {
   const type = typeOf(s);
-  const common = { id, "aria-describedby": about, "aria-invalid": invalid || undefined, required };
+  const common = {
+    id,
+    "aria-describedby": about,
+    "aria-invalid": invalid || undefined,
+    required: required && !isEmpty,
+  };
   // Keep a secret out of the browser's form history and away from its spelling service.
   if (s.format === "password") Object.assign(common, { spellcheck: false, autocomplete: "off", class: "masked" });
   if (s.format === "code") Object.assign(common, { spellcheck: false, autocapitalize: "off", class: "code" });
   const set = (/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
-  const placeholder = s.default === undefined ? undefined : `Default: ${fieldText(s.default)}`;
+  const defaultHint = s.default === undefined ? undefined : `Default: ${fieldText(s.default)}`;
+  const placeholder = isEmpty ? (type === "array" ? "Empty list" : "Empty text") : defaultHint;
   if (s.enum) {
     // The list always shows the value that the form will send, even if the schema does not list it.
     const isCurrent = (/** @type {unknown} */ v) => JSON.stringify(v) === JSON.stringify(value);
@@ -216,18 +258,13 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
     />`;
   }
   if (type === "integer" || type === "number") {
-    // Normalize small integers, because the API rejects 1.0 and 1e3 in an integer field.
-    const parse = (/** @type {string} */ text) =>
-      type === "integer" && Number.isSafeInteger(Number(text)) ? Number(text) : parseNumber(text);
-    return html`<input
+    return html`<${NumberInput}
       ...${common}
-      type="number"
-      step=${type === "integer" ? 1 : "any"}
+      schema=${s}
+      isInteger=${type === "integer"}
       placeholder=${placeholder}
-      min=${fieldText(s.minimum)}
-      max=${fieldText(s.maximum)}
-      value=${fieldText(value ?? "")}
-      onInput=${(/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : parse(e.target.value))}
+      value=${value}
+      onChange=${onChange}
     />`;
   }
   if (type === "string") {
@@ -260,64 +297,4 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
     />`;
   }
   return html`<${JsonInput} ...${common} placeholder=${placeholder} value=${value} onChange=${onChange} />`;
-}
-
-/**
- * Renders a text area with one item on each line. A blank line is not an item.
- * @param {{value: unknown[] | undefined, isNumber: boolean, onChange: (value: unknown) => void}} props
- */
-function ListInput({ value = [], isNumber, onChange, ...common }) {
-  const itemsOf = (/** @type {string} */ text) =>
-    text
-      .split("\n")
-      .filter((line) => line.trim())
-      .map((line) => (isNumber ? (parseNumber(line) ?? line) : line));
-  const [typed, setTyped] = useState("");
-  const text = sameJson(itemsOf(typed), value) ? typed : value.map(fieldText).join("\n");
-  const input = (/** @type {FieldEvent} */ e) => {
-    const items = itemsOf(e.target.value);
-    setTyped(e.target.value);
-    onChange(items.length ? items : undefined);
-  };
-  return html`<textarea ...${common} rows=${Math.min(6, value.length + 1)} value=${text} onInput=${input}></textarea>`;
-}
-
-/**
- * Renders a text area for any JSON value. If the text is not valid JSON, the text is kept and
- * onChange() is not called. The form cannot be submitted until the user corrects the text.
- * @param {{value: unknown, onChange: (value: unknown) => void, rows?: number} & Record<string, unknown>} props
- */
-export function JsonInput({ value, onChange, rows, ...common }) {
-  const [text, setText] = useState(() => (value === undefined ? "" : prettyJson(value)));
-  const [wrong, setWrong] = useState("");
-  useEffect(() => {
-    // Update the text if the value was changed elsewhere, such as by another field or a reset.
-    try {
-      if (JSON.stringify(text.trim() ? parseJson(text) : undefined) !== JSON.stringify(value))
-        setText(value === undefined ? "" : prettyJson(value));
-    } catch {
-      // The text is not valid JSON yet, so leave it while the user is typing.
-    }
-  }, [value]);
-  const input = (/** @type {FieldEvent} */ e) => {
-    const next = e.target.value;
-    setText(next);
-    try {
-      onChange(next.trim() ? parseJson(next) : undefined);
-      setWrong("");
-      e.target.setCustomValidity("");
-    } catch (err) {
-      setWrong(/** @type {Error} */ (err).message);
-      e.target.setCustomValidity("Enter valid JSON.");
-    }
-  };
-  return html`<textarea
-      class="code"
-      spellcheck=${false}
-      ...${common}
-      rows=${rows ?? Math.min(14, Math.max(3, text.split("\n").length))}
-      value=${text}
-      onInput=${input}
-    ></textarea>
-    ${wrong && html`<small class="wrong">${wrong}</small>`}`;
 }

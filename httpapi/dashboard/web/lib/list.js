@@ -152,12 +152,12 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
       );
       for (const part of visible.length ? visible : [{ after: null, cursor: undefined }]) await load(part);
       await more.current();
-      return spent;
+      return state.current.error?.temporary ? null : spent;
     };
     const keeper = autoRefresh(
       refresh,
       (c) => {
-        if (!kind) return false;
+        if (!kind) return !!c.all && !c.polled; // as after the user's own change
         if (c.all || c.partial?.includes(kind) || (counts && c.changed[counts])) return true;
         const changed = c.changed[kind];
         if (!changed) return false;

@@ -17,6 +17,15 @@ const noticeDelay = 1000;
 /** The latest write, if its outcome is unknown. If the user repeats it, the repetition has the same request ID. */
 let unconfirmed = /** @type {{key: string, id: string, form: object | undefined} | null} */ (null);
 
+/** The Orrery-Deduplication header of each response body that had one. */
+const deduplications = /** @type {WeakMap<object, string>} */ (new WeakMap());
+
+/**
+ * Returns how a submission was merged into an existing job, such as "debounced", or undefined if it created the job.
+ * @param {object} job  A result of mutate.
+ */
+export const deduplicationOf = (job) => deduplications.get(job);
+
 /**
  * Returns the request with the condition that its resource has a revision.
  * @template R
@@ -101,7 +110,10 @@ async function sendWithRetries(call, isRepetition) {
   for (;;) {
     try {
       const response = await fetchResponse(call, mayTakeLong ? undefined : AbortSignal.timeout(responseTimeout));
-      return { body: /** @type {R} */ (await readJson(response)), isReplayed: response.headers.has("Orrery-Replayed") };
+      const body = /** @type {R} */ (await readJson(response));
+      const deduplication = response.headers.get("Orrery-Deduplication");
+      if (body && deduplication) deduplications.set(body, deduplication);
+      return { body, isReplayed: response.headers.has("Orrery-Replayed") };
     } catch (err) {
       const problem = err instanceof Problem ? err : new Problem({ status: 0 });
       isUnknown ||= problem.mayHaveTakenEffect || (isRepetition && problem.temporary);

@@ -17,6 +17,7 @@ import { get } from "./api.js";
  * @property {Schema} [items]
  * @property {number} [minimum]
  * @property {number} [maximum]
+ * @property {number} [minItems]
  * @property {number} [minLength]
  * @property {number} [maxLength]
  * @property {string} [pattern]

@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from "./ui.js";
 import { getWithCost, namespace } from "./api.js";
-import { autoRefresh } from "./auto-refresh.js";
+import { autoRefresh, overdueAfter } from "./auto-refresh.js";
 import { affectsSubjects } from "./changes.js";
 
 /** @import { Path, QueryOf, ResponseOf } from "./routes.js" */
@@ -26,7 +26,7 @@ const retryDelay = 3000;
  * @param {P | null} path  The route to load, or null to load nothing.
  * @param {ResourceOptions<P>} [options]
  * @returns {{data: ResponseOf<"GET", P> | undefined, error: import("./api.js").Problem | undefined, loading: boolean, isStale: boolean, reload: () => void, invalidate: () => void}}
- *   isStale is true if the data could not be reloaded. Unlike reload, invalidate postpones the request if it is expensive for the node.
+ *   isStale is true if a reload has failed or is overdue. Unlike reload, invalidate postpones the request if it is expensive for the node.
  */
 export function useResource(path, { query, watch = [], every } = {}) {
   const key = JSON.stringify([path, query, namespace.value]);
@@ -41,6 +41,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
     if (path === null) return;
     const end = new AbortController();
     const load = async () => {
+      const overdue = setTimeout(() => set((old) => (old.key === key ? { ...old, isStale: true } : old)), overdueAfter);
       try {
         const { data, cost } = await getWithCost(path, query, end.signal);
         if (!end.signal.aborted) set({ key, data });
@@ -56,7 +57,9 @@ export function useResource(path, { query, watch = [], every } = {}) {
             : { key, data: undefined, error },
         );
         if (error.temporary) setTimeout(() => keeper.invalidate(), Math.max(retryDelay, error.retryAfter));
-        return 0;
+        return error.temporary ? null : 0;
+      } finally {
+        clearTimeout(overdue);
       }
     };
     const keeper = autoRefresh(load, (c) => affectsSubjects(c, watch), every);

@@ -22,14 +22,22 @@ const otherTabs = new BroadcastChannel("orrery.session");
 /** True if this page was loaded because a session had expired or was revoked. */
 export const sessionWasLost = history.state?.sessionWasLost === true;
 
-let isSigningOut = false;
+/** Why the cluster could not end the session that the user signed out of before this page was loaded, or "". */
+export const signOutError = String(history.state?.signOutError ?? "");
+
+let isDiscarded = false;
+
+/** Set while the user signs out. */
+let signingOut = /** @type {{error: string} | null} */ (null);
 
 /**
  * Loads the page again, so that no dialog, message, cached response or pending retry passes to the next user.
  * Until then the page is blank.
  */
 export function discardPage() {
-  history.replaceState({ ...history.state, sessionWasLost: !isSigningOut }, "");
+  if (isDiscarded) return; // a later response must not replace the message for the next page
+  isDiscarded = true;
+  history.replaceState({ ...history.state, sessionWasLost: !signingOut, signOutError: signingOut?.error }, "");
   allowLeave();
   document.body.replaceChildren();
   location.reload();
@@ -72,9 +80,14 @@ export async function signIn(token) {
 }
 
 export async function signOut() {
-  isSigningOut = true;
-  await send(request("DELETE", "/dashboard/session")).catch((err) => toastError(err, "Sign out"));
+  const attempt = { error: "" };
+  signingOut = attempt;
+  await send(request("DELETE", "/dashboard/session")).catch((err) => {
+    // The node clears the cookie even if it cannot end the session. The page then reloads, and the toast is lost.
+    attempt.error = err.message;
+    toastError(err, "Sign out");
+  });
   otherTabs.postMessage(null);
   await loadSession();
-  isSigningOut = false;
+  signingOut = null;
 }

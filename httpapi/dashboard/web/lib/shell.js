@@ -5,7 +5,7 @@ import { AdviceActions } from "./advice.js";
 import { sitemap } from "./sitemap.js";
 import { hasPermission, principal, principalError } from "./access.js";
 import { namespace, stale } from "./api.js";
-import { isRefreshDelayed } from "./auto-refresh.js";
+import { isRefreshDelayed, outdatedSince } from "./auto-refresh.js";
 import { Dialogs, openDialog } from "./dialog.js";
 import { leader, connectionStatus } from "./changes.js";
 import { HealthBanner, LinkedProblem } from "./health.js";
@@ -234,20 +234,23 @@ function NamespacePicker() {
  */
 function ConnectionIndicator() {
   if (backupTime.value) return html`<span class="fresh old"><i></i>backup</span>`;
-  if (!hasPermission("view")) {
+  const outdatedAt = outdatedSince();
+  if (!hasPermission("view") && outdatedAt === Infinity) {
     const title = "This page reloads every few seconds. Live updates need a role for the whole namespace.";
     return html`<span class=${cx("fresh", principalError.value && "old")} title=${title}
       ><i></i><span>${principalError.value ? "disconnected" : "polling"}</span></span
     >`;
   }
   const { connected, at } = connectionStatus.value;
-  if (connected && leader.value !== "" && isRefreshDelayed())
+  const hasNoLeader = connected && leader.value === "";
+  const isLive = connected && !hasNoLeader && outdatedAt === Infinity;
+  if (isLive && isRefreshDelayed())
     return html`<span class="fresh old" title="The node is slow, so this page updates less often."
       ><i></i><span>delayed</span></span
     >`;
-  if (connected && leader.value !== "")
-    return html`<span class="fresh" title="This page updates automatically."><i></i><span>live</span></span>`;
-  const why = connected ? "no leader" : `updated ${formatDuration(now.value - at)} ago`;
+  if (isLive) return html`<span class="fresh" title="This page updates automatically."><i></i><span>live</span></span>`;
+  const updatedAt = hasPermission("view") ? Math.min(at, outdatedAt) : outdatedAt;
+  const why = hasNoLeader ? "no leader" : `updated ${formatDuration(now.value - updatedAt)} ago`;
   return html`<span class="fresh old" role="status" title="Live updates will resume automatically."
     ><i></i>${why}</span
   >`;

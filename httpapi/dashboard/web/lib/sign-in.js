@@ -1,7 +1,7 @@
 // The sign-in page, which prompts for a token and offers single sign-on.
 
 import { html, useState } from "./ui.js";
-import { session, sessionWasLost, signIn } from "./session.js";
+import { session, sessionWasLost, signIn, signOutError } from "./session.js";
 import { currentRoute, link } from "./router.js";
 import { ssoLink } from "./sso.js";
 
@@ -29,6 +29,7 @@ export function SignIn() {
     <form class="card" onSubmit=${submit}>
       <h1>Orrery</h1>
       ${sessionWasLost && html`<p role="status">Your session has expired, was revoked or was signed out in another tab.</p>`}
+      ${signOutError && html`<p class="wrong" role="alert">This browser is signed out, but the cluster could not end the session (${signOutError}). The session stays valid until it expires. To end it, sign in and revoke it under Tokens.</p>`}
       ${session.value?.sso_url && html`<a class="button" href=${ssoLink(session.value.sso_url, link(path, query))}>Sign in with SSO</a>`}
       <div class="field">
         <label for="token">Token</label>

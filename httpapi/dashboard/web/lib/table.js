@@ -86,6 +86,9 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selectable, list, 
   const isSelected = (/** @type {string} */ key) => selection && (selection.all || selection.keys.has(key));
   const sort = useSort(sortParam ?? "sort", columns, given, list, maxLength);
   const { rows } = sort;
+  // Deselecting one of all matching rows selects the others, so they must have been loaded.
+  const needsAllRows = sort.needsAllRows || !!selection?.all;
+  const isSelectionFixed = !!selection?.all && !list?.ended;
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const [view, setView] = useState({ top: 0, height: 800 });
   const [active, setActive] = useState(/** @type {string | null} */ (null));
@@ -108,11 +111,12 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selectable, list, 
     };
   }, []);
   useEffect(() => {
-    if (sort.needsAllRows) list?.show(0, maxSortedRows);
+    if (needsAllRows) list?.show(0, maxSortedRows);
     else list?.show(Math.floor(view.top / rowHeight), Math.ceil((view.top + view.height) / rowHeight));
-  }, [view, given, sort.needsAllRows]);
+  }, [view, given, needsAllRows]);
 
   const toggle = (/** @type {Row} */ row) => {
+    if (isSelectionFixed) return;
     const next = new Set(selection?.all ? rows.map(rowKey) : selection?.keys);
     const key = rowKey(row);
     if (!next.delete(key)) next.add(key);
@@ -206,6 +210,8 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selectable, list, 
                   tabindex="-1"
                   aria-label=${"Select " + key}
                   checked=${isSelected(key)}
+                  disabled=${isSelectionFixed}
+                  title=${isSelectionFixed ? "Too many rows are selected to leave one out. Narrow the filter." : undefined}
                   onChange=${() => toggle(row)}
                 />
               </span>`

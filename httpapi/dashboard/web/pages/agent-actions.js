@@ -2,7 +2,7 @@
 
 import { html } from "../lib/ui.js";
 import { performAction } from "../lib/action.js";
-import { cliFlags, path, request, send } from "../lib/api.js";
+import { cliFlags, get, path, request, send } from "../lib/api.js";
 import { openFormDialog, rejectNewMatches } from "../lib/form-dialog.js";
 import { Link } from "../lib/link.js";
 import { navigate, link } from "../lib/router.js";
@@ -43,25 +43,36 @@ const describeAgents = (ids) =>
   `${formatCount(ids.length, "agent")} (${ids.slice(0, 5).join(", ")}${ids.length > 5 ? " …" : ""})`;
 
 /**
+ * Returns the warning for a command to agents that are not connected, or "" if the command does not need them to be.
+ * @param {(typeof agentCommands)[number]} command
+ * @param {string} target
+ */
+const offlineWarning = ({ waits }, target) =>
+  waits
+    ? ` Not connected: ${target}. The request applies only if the same process reconnects. To keep a restarted agent from receiving jobs, cordon it.`
+    : "";
+
+/**
  * Asks the user to confirm an agent command, and then sends it.
  * @param {(typeof agentCommands)[number]} command
  * @param {string} target
  * @param {ApiRequest} call
  * @param {string[]} cli
+ * @param {string} warning
  * @param {() => Promise<void>} [check]  Throws if the target has grown.
  */
-async function confirmAndSend({ verb, label, will, waits }, target, call, cli, check = async () => {}) {
+async function confirmAndSend({ verb, label, will, waits }, target, call, cli, warning, check = async () => {}) {
   const text = `${target} will ${will}.`;
   const then = (/** @type {unknown} */ response) => {
     const agents = fieldOf(response, "agents");
-    toast({ text: Array.isArray(agents) ? `${describeAgents(agents)} will ${will}.` : text });
+    toast({ text: Array.isArray(agents) ? `${describeAgents(agents)} will ${will}.` : text, detail: warning });
   };
   if (verb === "uncordon")
     return void performAction({ label, confirm: text, review: () => check().then(() => ({})), call, then });
   const options = waits ? { timeout: timeoutField } : { pinned_only: pinnedOnlyField };
   const response = await openFormDialog({
     title: label,
-    text,
+    text: text + warning,
     schema: { properties: { reason: reasonField, ...options } },
     yes: label,
     prepare: check,
@@ -83,13 +94,14 @@ export function agentActions(a) {
     ...offered.map((v) => {
       const call = request("POST", path(`/v1/agents/{id}/${v.verb}`, a.id));
       const cli = ["agent", v.verb, a.id];
-      return { ...v, needs: "operate", call, cli, run: () => confirmAndSend(v, a.id, call, cli) };
+      const warning = isConnected(a) ? "" : offlineWarning(v, a.id);
+      return { ...v, needs: "operate", call, cli, run: () => confirmAndSend(v, a.id, call, cli, warning) };
     }),
     !isConnected(a) && {
       label: "Remove",
       needs: "operate",
       danger: true,
-      confirm: html`This deletes the record of ${a.id}, including its server labels and any cordon. If the agent starts again, it receives jobs. To keep it out, revoke its token or its <${Link} href=${link("enrollment")}>enrollment</>.`,
+      confirm: html`This deletes the record of ${a.id}, including its server labels and any cordon. Its twin is kept. If the agent starts again, it receives jobs and its old desired state. To keep it out, revoke its token or its <${Link} href=${link("enrollment")}>enrollment</>.`,
       call: request("DELETE", path("/v1/agents/{id}", a.id)),
       seen: { connected_at: a.connected_at, cordoned: a.cordoned, server_labels: a.server_labels },
       cli: ["agent", "rm", a.id],
@@ -113,7 +125,11 @@ export const bulkAgentActions = (selector) =>
       const match = async () => (await send({ ...call, query: { selector, dry_run: true } })).agents;
       const agents = await match();
       if (!agents.length) throw new Error("No agent matches the selector.");
-      await confirmAndSend(v, describeAgents(agents), call, cli, async () => rejectNewMatches(agents, await match()));
+      const listed = (await get("/v1/agents", { selector, limit: 500 })).agents;
+      const offline = listed.filter((a) => agents.includes(a.id) && !isConnected(a)).map((a) => a.id);
+      const warning = offline.length ? offlineWarning(v, describeAgents(offline)) : "";
+      const check = async () => rejectNewMatches(agents, await match());
+      await confirmAndSend(v, describeAgents(agents), call, cli, warning, check);
     };
     return { ...v, needs: "operate", call, cli, run };
   });

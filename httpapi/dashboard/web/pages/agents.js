@@ -1,7 +1,7 @@
 // The agents page. It shows agents as a list or as a map of tiles. The map groups the agents by an
 // attribute and colors them by load. The page also offers bulk actions.
 
-import { html, useLayoutEffect, useState } from "../lib/ui.js";
+import { html, useLayoutEffect, useRef, useState } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
@@ -29,6 +29,10 @@ export default function Agents({ query }) {
     watch: ["agent"],
     every: 5000,
   });
+  // Once it has been opened, the call form stays mounted, so that another view or selector does not stop its call.
+  const callTypes = useRef(/** @type {string[] | undefined} */ (undefined));
+  const showsCall = query["view"] === "call";
+  if (showsCall && agents.data) callTypes.current = agents.data.types;
   return html`<${PageHeader} title="Agents" note=${agents.data && formatCount(agents.data.total, "agent")}><${Actions} of=${selector ? bulkAgentActions(selector) : []} /></>
     <form
       class="bar"
@@ -60,7 +64,18 @@ export default function Agents({ query }) {
             <p>There are no agents. To start one, run:</p>
             <code>${cliCommand("agent", "start")}</code>
           </div>`,
-    )}`;
+    )}
+    ${
+      callTypes.current &&
+      html`<div class="fields" hidden=${!showsCall}>
+        <${CallForm}
+          types=${callTypes.current}
+          total=${agents.data?.total ?? 0}
+          first=${agents.data?.groups[0]?.agents[0]?.id}
+          selector=${selector}
+        />
+      </div>`
+    }`;
 }
 
 /** @param {{fleet: Api<"AgentGroups">, query: Record<string, string>, selector: string}} props */
@@ -92,8 +107,7 @@ function AgentViews({ fleet, query, selector }) {
       }
     </div>
     ${view === "map" && html`<${AgentMap} fleet=${fleet} by=${by} color=${color} selector=${selector} />`}
-    ${view === "list" && html`<${AgentTable} selector=${selector} total=${fleet.total} />`}
-    ${view === "call" && html`<${CallForm} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0]?.id} selector=${selector} />`}`;
+    ${view === "list" && html`<${AgentTable} selector=${selector} total=${fleet.total} />`}`;
 }
 
 /** @param {{selector: string, total: number}} props */

@@ -3,6 +3,7 @@
 import { hasPermission } from "../lib/access.js";
 import { cliFlags, get, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { parseDuration } from "../lib/format.js";
 import { schemaOf } from "../lib/openapi.js";
 import { link, navigate } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
@@ -64,6 +65,17 @@ function command(alert) {
   ];
 }
 
+/**
+ * Removes the defaults that apply only to events or only to conditions. They would be rejected after a change from
+ * one to the other.
+ * @param {Alert} alert
+ */
+const withoutDefaults = ({ min_severity, resolve_after, ...alert }) => ({
+  ...alert,
+  min_severity: min_severity === (alert.conditions?.length ? "info" : "warning") ? undefined : min_severity,
+  resolve_after: parseDuration(resolve_after) === parseDuration("15m") ? undefined : resolve_after,
+});
+
 const channelNames = async () => (await get("/v1/channels")).channels.map((c) => c.name);
 
 /**
@@ -96,7 +108,7 @@ async function openAlertForm({ title, text, name, preset, fields = Object.keys(a
     const alert = await get(path("/v1/alerts/{name}", name ?? ""));
     // run_as cannot name a token from a token file, so the alert runs as the user who saves it.
     const run_as = alert.run_as?.startsWith("file:") ? undefined : alert.run_as;
-    return { value: split({ ...alert, run_as }), revision: alert.revision };
+    return { value: split({ ...withoutDefaults(alert), run_as }), revision: alert.revision };
   };
 
   const saved = await openFormDialog({
@@ -140,19 +152,22 @@ export const editAlertAction = (alert) =>
   );
 
 /**
- * Returns the action that creates a schedule's alert, or edits it if it exists.
+ * Returns the action that creates an alert for a schedule. It never edits one, because an existing alert may report
+ * something else, or to someone else.
  * @param {string} schedule
  */
 export const scheduleAlertAction = (schedule) =>
   formAction("Alert me", { name: schedule, schedule }, async () => {
     const { alerts } = await get("/v1/alerts");
-    const own = alerts.filter((a) => a.schedule === schedule);
-    const existing = own.find((a) => a.name === schedule) ?? own[0];
+    let name = schedule;
+    for (let n = 2; alerts.some((a) => a.name === name); n++) name = `${schedule}-${n}`;
+
+    const others = alerts.filter((a) => a.schedule === schedule).map((a) => `${a.name} (to ${a.channel})`);
+    const existing = others.length ? ` The schedule's other alerts stay as they are: ${others.join(", ")}.` : "";
     await openAlertForm({
-      title: existing ? `Edit alert ${existing.name}` : `Alert me about ${schedule}`,
-      text: "You receive a message when the schedule fails, and another when it recovers. To detect a schedule that stops running, enter a duration such as 26h.",
-      name: existing?.name,
-      preset: { name: schedule, schedule },
+      title: `Alert me about ${schedule}`,
+      text: `You receive a message when the schedule fails, and another when it recovers. To detect a schedule that stops running, enter a duration that is longer than its longest gap between two ticks.${existing}`,
+      preset: { name, schedule },
       fields: ["channel", "no_success_for"],
     });
   });

@@ -85,6 +85,6 @@ export default function Audit({ query }) {
       rowKey: (e) => String(e.id),
       onOpen: showEntry,
       columns,
-      empty: `No entries match.${terms["target"] ? " A target is the start of a path, such as /v1/agents/web-1." : ""}`,
+      empty: `No entries match.${identity ? " A word without a name, such as target=, matches only an identity." : ""}${terms["target"] ? " A target is the start of a path, such as /v1/agents/web-1." : ""}`,
     })}`;
 }

@@ -143,6 +143,8 @@ export async function editChannel(channel) {
   const prepare = async (/** @type {FormValue} */ value) => {
     if (!/^[a-z\d][a-z\d-]{0,62}$/.test(nameOf(value)))
       throw new Error("Use up to 63 lowercase letters, digits and hyphens in the name.");
+    if (value.new_url && !/^https?:$/.test(URL.parse(value.new_url)?.protocol ?? ""))
+      throw new Error("The webhook URL must start with https:// or http://.");
     const credential = credentialOf(value);
     if (!credential || stored.has(credential)) return undefined;
 

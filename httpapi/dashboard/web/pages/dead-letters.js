@@ -115,7 +115,7 @@ export default function DeadLetters({ query }) {
       }
     </>
     <div class="bar">
-      <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send text=refused …" onChange=${setFilter} />
+      <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send error=refused …" onChange=${setFilter} />
     </div>
     <${OtherFailures} filter=${text} />
     <${StaleSearchNotice} />
@@ -128,7 +128,7 @@ export default function DeadLetters({ query }) {
       filter=${filter}
       onOpen=${(/** @type {string} */ id) => setFilter(withTerm(text, "error_group", filter["error_group"] ? "" : id))}
     />
-    <${DeadLetterTable} list=${list} />`;
+    ${all.error?.status !== 400 && html`<${DeadLetterTable} list=${list} />`}`;
 }
 
 /**

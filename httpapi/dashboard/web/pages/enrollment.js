@@ -28,10 +28,19 @@ const joinTokenSchema = {
   },
 };
 
+/**
+ * Splits "key = value" into its two parts, without the spaces around them.
+ * @param {string} label
+ */
+function splitLabel(label) {
+  const [key = "", value = ""] = label.split(/=(.*)/);
+  return [key.trim(), value.trim()];
+}
+
 /** @param {FormValue} form */
 function createRequest(form) {
   const { ids, labels, group, queues, types, ...body } = form;
-  const pairs = labels?.map((label) => label.split(/=(.*)/).concat("").slice(0, 2));
+  const pairs = labels?.map(splitLabel);
   const grant = { ids, labels: pairs && Object.fromEntries(pairs), group, queues, types };
   return request("POST", "/v1/join-tokens", { body: { ...body, grant } });
 }
@@ -42,7 +51,7 @@ function createCommand(form) {
   return [
     ...["agent", "join-token", "create"],
     ...cliFlags({ ...rest, uses: max_uses, ids: ids?.join(","), queues: queues?.join(","), types: types?.join(",") }),
-    ...labels.flatMap((label) => ["--label", label]),
+    ...labels.flatMap((label) => ["--label", splitLabel(label).join("=")]),
     ...(require_approval ? ["--require-approval"] : []),
   ];
 }
@@ -85,27 +94,28 @@ const describeGrant = ({ ids, labels = {}, group, queues, types }) =>
  * @param {() => void} reload
  */
 function enrollmentActions({ agent, state, key_id }, reload) {
+  const query = { key_id }; // the agent may enroll again with another key while a dialog is open
   return [
     state === "pending" && {
       label: "Approve",
       primary: true,
       confirm: `Check that the log of ${agent} shows the key ${key_id}.`,
-      call: request("POST", path("/v1/enrollments/{id}/approve", agent)),
-      cli: ["agent", "enrollment", "approve", agent],
+      call: request("POST", path("/v1/enrollments/{id}/approve", agent), { query }),
+      cli: ["agent", "enrollment", "approve", agent, "--key", key_id],
       done: `Agent ${agent} approved`,
     },
     state !== "revoked" && {
       label: state === "pending" ? "Reject" : "Revoke",
       danger: true,
       confirm: `The key of ${agent} will not work, and no agent can use the ID until you delete the enrollment.`,
-      call: request("POST", path("/v1/enrollments/{id}/revoke", agent)),
+      call: request("POST", path("/v1/enrollments/{id}/revoke", agent), { query }),
       cli: ["agent", "enrollment", "revoke", agent],
       done: `Agent ${agent} revoked`,
     },
     state === "revoked" && {
       label: "Delete",
       confirm: `An agent with a valid join token can then enroll as ${agent} again.`,
-      call: request("DELETE", path("/v1/enrollments/{id}", agent)),
+      call: request("DELETE", path("/v1/enrollments/{id}", agent), { query }),
       seen: {},
       cli: ["agent", "enrollment", "rm", agent],
       done: `Enrollment of ${agent} deleted`,

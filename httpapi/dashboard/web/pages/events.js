@@ -1,6 +1,6 @@
 // The events page: a live feed of cluster events, newest first.
 
-import { html, useEffect, useState } from "../lib/ui.js";
+import { html, useEffect, useRef, useState } from "../lib/ui.js";
 import { get, namespace } from "../lib/api.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
@@ -10,6 +10,7 @@ import { ErrorMessage, PageHeader } from "../lib/components.js";
 import { isGenerated } from "./run-start.js";
 import { table } from "../lib/table.js";
 import { TextWithTimes, Time } from "../lib/format.js";
+import { toast, toastError } from "../lib/toast.js";
 import { jobTitle } from "../lib/job-title.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -168,7 +169,89 @@ function useEvents(filter, paused) {
     };
   }, [filter, paused, lookback, namespace.value]);
 
-  return { events, error, loadOlder: () => setLookback(lookback * 10) };
+  return { events, error };
+}
+
+/**
+ * Orders an event ID relative to another one. An ID is a log index and a position in that entry.
+ * @param {string} a
+ * @param {string} b
+ */
+const isBefore = (a, b) => a.localeCompare(b, "en", { numeric: true }) < 0;
+
+/** The numbers of Raft log entries that one search for older events reads, until it has found enough. */
+const olderSpans = [200, 2000, 20_000];
+
+/**
+ * Returns matching events from before an event ID, newest first. `from` is where the next search ends, or "" if the
+ * feed has no older events.
+ * @param {string} filter
+ * @param {string} before
+ */
+async function readOlder(filter, before) {
+  /** @type {Api<"Event">[]} */
+  const events = [];
+  const read = (/** @type {string} */ after) =>
+    get("/v1/events", { ...toQuery(filter), namespace: namespace.value, after, limit: pageSize });
+
+  for (const span of olderSpans) {
+    const start = Math.max(0, parseInt(before) - span);
+    let isOldest = start === 0;
+    let page = await read(isOldest ? "oldest" : `${start}.0`).catch((err) => {
+      if (err.code !== "events_trimmed") throw err;
+      isOldest = true;
+      return read("oldest");
+    });
+
+    /** @type {Api<"Event">[]} */
+    const found = [];
+    for (; ; page = await read(page.resume_after)) {
+      found.push(...page.events.filter((e) => isBefore(e.id, before)));
+      if (!page.next_cursor || !isBefore(page.resume_after, before)) break;
+    }
+    events.push(...found.slice(-maxEvents).reverse());
+
+    if (found.length > maxEvents) return { events, from: events.at(-1)?.id ?? "" };
+    if (isOldest) return { events, from: "" };
+    before = `${start}.1`; // the page started after the event start.0
+    if (events.length >= 100) break;
+  }
+  return { events, from: before };
+}
+
+/**
+ * Keeps the events that the user has loaded below the paused feed.
+ * @param {string} filter
+ * @param {boolean} paused
+ * @param {Api<"Event">[] | null} feed
+ */
+function useOlderEvents(filter, paused, feed) {
+  const none = { events: /** @type {Api<"Event">[]} */ ([]), from: /** @type {string | null} */ (null), busy: false };
+  const [older, setOlder] = useState(none);
+  const generation = useRef(0);
+  useEffect(() => {
+    if (paused) return;
+    generation.current++;
+    setOlder(none);
+  }, [paused]);
+
+  const load = async () => {
+    if (older.busy || older.from === "" || !feed) return;
+    const mine = generation.current;
+    setOlder({ ...older, busy: true });
+    try {
+      const before = older.from ?? feed.at(-1)?.id ?? `${(await get("/v1/changes")).index}.0`;
+      const { events, from } = await readOlder(filter, before);
+      if (mine !== generation.current) return;
+      setOlder({ events: [...older.events, ...events], from, busy: false });
+      if (!events.length && from)
+        toast({ text: "No older events found yet. Load older again to search farther back." });
+    } catch (err) {
+      if (mine === generation.current) setOlder(older);
+      toastError(err, "Load older");
+    }
+  };
+  return { ...older, load };
 }
 
 /** @param {{query: Record<string, string>}} props */
@@ -176,7 +259,12 @@ export default function Events({ query }) {
   const filter = query["filter"] ?? "";
   const [paused, setPaused] = useState(false);
   useEffect(() => setPaused(false), [filter]); // the paused rows would not match the new filter
-  const { events, error, loadOlder } = useEvents(filter, paused);
+  const { events, error } = useEvents(filter, paused);
+  const older = useOlderEvents(filter, paused, events);
+  const loadOlder = () => {
+    setPaused(true); // new events would push rows out of the feed, and leave a gap above the older ones
+    void older.load();
+  };
 
   return html`<${PageHeader} title="Events" />
     <div class="bar">
@@ -187,12 +275,18 @@ export default function Events({ query }) {
         onChange=${(/** @type {string} */ t) => setQuery({ filter: t })}
       />
       <button type="button" aria-pressed=${paused} onClick=${() => setPaused(!paused)}>Pause</button>
-      <button type="button" onClick=${loadOlder}>Load older</button>
+      <button
+        type="button"
+        aria-disabled=${older.busy || older.from === "" || !events}
+        onClick=${() => events && loadOlder()}
+      >
+        ${older.from === "" ? "No older events" : "Load older"}
+      </button>
     </div>
     ${error && html`<${ErrorMessage} error=${error} />`}
     ${table({
       label: "Events",
-      rows: events ?? [],
+      rows: [...(events ?? []), ...older.events],
       rowKey: (e) => e.id,
       onOpen: (e) => {
         const to = eventLink(e);

@@ -1,6 +1,7 @@
 // The identities and their roles.
 
 import { h, html } from "../lib/ui.js";
+import { principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { get, namespace, path, request } from "../lib/api.js";
 import { Card, PageHeader } from "../lib/components.js";
@@ -9,6 +10,7 @@ import { sameJson } from "../lib/json.js";
 import { useList } from "../lib/list.js";
 import { rolePermissions } from "../lib/roles.js";
 import { link } from "../lib/router.js";
+import { session } from "../lib/session.js";
 import { itemList, patternList, pollInterval } from "./access-list.js";
 import { createTokenAction } from "./tokens.js";
 
@@ -120,10 +122,13 @@ function Identity({ identity }) {
   const roles = identity.roles ?? [];
   /** @type {Binding} */
   const viewer = { role: "viewer", namespace: namespace.value };
+  const me = principal.value?.identity;
+  const isOwn = name === me || !!session.value?.groups?.some((group) => name === "group:" + group);
+  const lockout = isOwn ? " This applies to you, and you may be unable to undo it without another administrator." : "";
   /** @param {Binding} b */
   const revoke = (b) => ({
     label: "Revoke",
-    confirm: `${name} will no longer be ${describeBinding(b)}.`,
+    confirm: `${name} will no longer be ${describeBinding(b)}.${b.role === "admin" ? lockout : ""}`,
     call: setRoles(
       identity,
       roles.filter((other) => !sameJson(other, b)),
@@ -149,7 +154,7 @@ function Identity({ identity }) {
         {
           label: "Delete",
           danger: true,
-          confirm: `This revokes all tokens of ${name}. Schedules and workflows that run as ${name} will stop working.`,
+          confirm: `This revokes all tokens of ${name}. Schedules and workflows that run as ${name} will stop working.${lockout}`,
           call: request("DELETE", path("/v1/identities/{name}", name)),
           seen: { revision: identity.revision },
           cli: ["identity", "rm", name],

@@ -9,6 +9,7 @@ import { atRevision } from "../lib/mutate.js";
 import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
 import { retryFromAction, retryRecordedAction, reviewChildRetry } from "./job-retry.js";
+import { jobWarnings } from "../lib/job-warnings.js";
 import { fieldOf, sameJson } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -77,7 +78,7 @@ const jobPatchSchema = {
     delay: {
       type: "string",
       title: "Delay",
-      description: "A duration such as 10m. Use 0s to run now.",
+      description: "A duration such as 10m. Use 0s to remove the delay.",
       examples: ["10m"],
     },
     payload: { title: "Payload" },
@@ -156,18 +157,11 @@ function reportCancellation(job) {
 export function jobActions(job, advice) {
   const { id } = job;
   const waits = jobAllows.set(job);
-  const hasChildren = job.steps?.child_steps?.some((s) => s.state === "waiting" && s.children.count);
   const waitsOnlyForChildren =
     job.steps?.suspended && !job.steps.waits && !job.steps.child_steps?.some((s) => s.waits?.some((w) => w.until));
   const isRetrying = !job.awaits_turn && (job.steps?.suspended ? awaitsStepRetry(job) : job.failures || job.lost);
   const overrides = isRetrying ? "" : promotionEffects(job);
   const cleanup = job.steps?.cleanup;
-  const cancelEffects = [
-    cleanup && `The handler has up to ${cleanup.timeout} to clean up.`,
-    !waits && !cleanup && "The agent will be asked to stop the job, and has a grace period to do so.",
-    hasChildren && "The job's unfinished descendants will be cancelled too.",
-    job.parent && `Its parent, job ${job.parent.job}, will see it as a failed child.`,
-  ];
   const post = (/** @type {"retry" | "promote" | "pause" | "resume" | "cancel"} */ verb) =>
     request("POST", path(`/v1/jobs/{id}/${verb}`, id));
   return [
@@ -243,7 +237,7 @@ export function jobActions(job, advice) {
         needs: "submit",
         danger: true,
         reason: true,
-        confirm: cancelEffects.filter(Boolean).join(" "),
+        confirm: jobWarnings("cancel", job).join(" "),
         call: post("cancel"),
         cli: ["job", "cancel", id],
         then: reportCancellation,
@@ -271,7 +265,9 @@ export function jobActions(job, advice) {
       label: "Delete",
       needs: "operate",
       danger: true,
-      confirm: "This permanently deletes the job, including its log and result.",
+      confirm: ["This permanently deletes the job, including its log and result.", ...jobWarnings("delete", job)].join(
+        " ",
+      ),
       call: request("DELETE", path("/v1/jobs/{id}", id)),
       seen: { revision: job.revision },
       cli: ["job", "delete", id],

@@ -4,7 +4,8 @@
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
 import { get, path, request, send } from "../lib/api.js";
-import { fitValue, initialValue, JsonInput, SchemaField, shownValue } from "../lib/form.js";
+import { fitValue, initialValue, SchemaField, shownValue } from "../lib/form.js";
+import { JsonInput, reportUnparsedText } from "../lib/form-inputs.js";
 import { useForm } from "../lib/form-state.js";
 import { Reasons } from "../lib/advice.js";
 import { sameJson } from "../lib/json.js";
@@ -18,7 +19,7 @@ import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { hasPermission } from "../lib/access.js";
 import { submitCommand } from "../lib/submit-command.js";
-import { useUnsavedChanges } from "../lib/unsaved.js";
+import { deduplicationOf } from "../lib/mutate.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Schema } from "../lib/openapi.js" */
@@ -30,13 +31,32 @@ import { useUnsavedChanges } from "../lib/unsaved.js";
 const commonFields = ["queue", "priority", "delay", "tags", "ordering_key"];
 const hiddenOptionFields = ["type", "payload", "payload_bytes", "traceparent", "idempotency_key"];
 
+/**
+ * What became of a submission that matched an existing job, by the value of its Orrery-Deduplication header.
+ * @type {Record<string, string>}
+ */
+const duplicateEffects = {
+  replaced: "That job now has the values that you submitted.",
+  debounced: "Your submission was debounced into that job.",
+  collected: "Your payload was added to that job.",
+};
+
+/** @param {Api<"Job">} job */
+function reportSubmission(job) {
+  const deduplication = deduplicationOf(job);
+  if (!deduplication) return toast({ text: `Job ${job.id} submitted` });
+  const detail = duplicateEffects[deduplication];
+  const text = `No job was created, because job ${job.id} already exists`;
+  return toast({ kind: detail ? "done" : "error", text, detail });
+}
+
 /** @param {{query: Record<string, string>}} props */
 export default function NewJob({ query }) {
   const form = useForm({
     title: "Submit",
     start: { value: /** @type {Submission} */ ({ type: query["type"] ?? "" }) },
     call: (body) => request("POST", "/v1/jobs", { body }),
-    then: ({ id }) => toast({ text: `Job ${id} submitted` }),
+    then: reportSubmission,
     leave: ({ id }) => navigate(link(["jobs", id])),
   });
   const { value: job, errors } = form;
@@ -64,10 +84,15 @@ export default function NewJob({ query }) {
     setOriginalPayload(JSON.stringify(original.payload ?? null));
     setHasProgress(!!(original.steps ?? original.checkpoint));
   };
+  const filled = useRef({ queue: "", hasTypedPayload: false }).current;
   // Other options are not copied, because they would apply unseen under "More options".
   const fillIn = (/** @type {Api<"Job">} */ { payload, payload_bytes: bytes, queue }) => {
     if (bytes) return setSkippedBinary(true);
-    edit({ ...withPayload(job, payload), queue });
+    if (filled.hasTypedPayload && !confirm("Replace the payload that you entered?")) return;
+    const hasOwnQueue = job.queue !== undefined && job.queue !== filled.queue;
+    edit({ ...withPayload(job, payload), ...(!hasOwnQueue && { queue }) });
+    filled.queue = hasOwnQueue ? "" : queue;
+    filled.hasTypedPayload = false;
     setCopyCount((count) => count + 1);
   };
   useEffect(() => {
@@ -76,8 +101,6 @@ export default function NewJob({ query }) {
   }, [query["from"]]);
   const typeField = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
-  const [edited, setEdited] = useState(false);
-  useUnsavedChanges(edited);
   const [known = []] = useNames(["type"], job.type ?? "");
   const type = useTypeSchema(job.type);
   const lastJobId = useLastJobId(job.type);
@@ -94,7 +117,7 @@ export default function NewJob({ query }) {
       Fill in from last job
     </button>`;
   return html`<${PageHeader} title="Submit a job" />
-    <form class="new-job" ...${form.attributes} onInput=${() => setEdited(true)}>
+    <form class="new-job" ...${form.attributes}>
       <${Card} title="Job" actions=${fillButton}>
         <div class="fields">
           <div class="field">
@@ -112,7 +135,9 @@ export default function NewJob({ query }) {
             <datalist id="job-types">${known.map((t) => html`<option value=${t}></option>`)}</datalist>
             ${type?.description && html`<small>${type.description}</small>`}
           </div>
-          <${PayloadField} key=${copyCount} schema=${type?.schema} job=${job} onChange=${edit} errors=${errors} />
+          <div class="fields" onInput=${() => (filled.hasTypedPayload = true)}>
+            <${PayloadField} key=${copyCount} schema=${type?.schema} job=${job} onChange=${edit} errors=${errors} />
+          </div>
           ${skippedBinary && html`<p class="warns" role="status">The last job has a binary payload, so nothing was filled in.</p>`}
           ${job.payload_bytes && html`<p class="warns">This copy has the original's binary payload. Enter JSON to replace it.</p>`}
         </div>
@@ -162,23 +187,29 @@ function PayloadField({ schema, job, onChange, errors }) {
   const form = schema?.properties && !asJson;
 
   const lastSchema = useRef(schema);
+  /** The payloads that were entered for other schemas, in case the user returns to one. */
+  const drafts = useRef(/** @type {Map<string, unknown>} */ (new Map())).current;
   useLayoutEffect(() => {
     if (!form || job.payload_bytes) return;
     // The fields of another type's form do not belong to this type.
     const isOtherForm = lastSchema.current && !sameJson(lastSchema.current, schema);
-    const kept = isOtherForm ? fitValue(schema, job.payload).value : job.payload;
+    if (isOtherForm) drafts.set(JSON.stringify(lastSchema.current), job.payload);
+    const kept = isOtherForm
+      ? (drafts.get(JSON.stringify(schema)) ?? fitValue(schema, job.payload).value)
+      : job.payload;
     const payload = shownValue(schema, kept ?? initialValue(schema));
     lastSchema.current = schema;
     if (!sameJson(payload, job.payload)) set(payload);
   }, [schema, asJson, job.payload]);
 
-  return html`${schema?.properties && html`<button type="button" onClick=${() => setAsJson(!asJson)}>${asJson ? "Edit as form" : "Edit as JSON"}</button>`}
+  return html`${schema?.properties && html`<button type="button" onClick=${(/** @type {FieldEvent} */ e) => reportUnparsedText(e.target.form) || setAsJson(!asJson)}>${asJson ? "Edit as form" : "Edit as JSON"}</button>`}
   ${
     form
       ? html`<${SchemaField}
           schema=${{ title: "Payload", ...schema }}
           name="payload"
           required
+          allowsEmpty
           pointer="/payload"
           value=${job.payload}
           errors=${errors}
@@ -231,6 +262,7 @@ function DryRunPreview({ job }) {
   return html`<section class=${"card why " + look} role="status" aria-label="Dry run result">
     <p><b>${summary}</b></p>
     <${Reasons} reasons=${seen.reasons} suggestions=${seen.suggestions} />
+    ${seen.outcome === "start" && !job.queue && html`<p class="dim">If the task declares its own queue, the job moves there first and may have to wait. To check that queue, enter it.</p>`}
     ${!seen.reasons.length && seen.problem && html`<p>${seen.problem.detail}</p>`}
   </section>`;
 }

@@ -56,6 +56,7 @@ function JobPage({ job }) {
   const awaitsLease = why.data?.reasons.some((r) => r.kind === "lease_wait");
   const isWorking = ["running", "dispatched"].includes(job.state) && !isStopping && !awaitsLease;
   const fine = job.state === "completed" || isWorking;
+  const jobsBehind = why.data?.reasons.find((r) => r.kind === "jobs_behind");
   const attempts = h(Attempts, { job });
   const logFirst = job.type === "exec"; // a command's output explains its failure
 
@@ -80,6 +81,8 @@ function JobPage({ job }) {
         <p><b>Warning:</b> ${job.warning}</p>
       </section>`
     }
+    ${job.state === "cancelled" && job.cancel_reason && html`<p class="card why">Reason for the cancellation: ${job.cancel_reason}</p>`}
+    ${isWorking && jobsBehind && html`<section class="card why" aria-label="Waiting jobs"><${Reasons} reasons=${[jobsBehind]} /></section>`}
     ${!fine && html`<${Explanation} job=${job} why=${why} opensStack=${failedItself} />`}
     ${job.steps && html`<${WithPane} root=${root} ...${selection}><${Steps} job=${job} /></>`}
     ${!logFirst && attempts}
@@ -125,8 +128,8 @@ function Explanation({ job, why, opensStack }) {
   const bad = ["failed", "timed_out"].includes(job.state);
   const e = job.error;
   const delay = job.ready_at && !job.finished_at && !job.steps?.suspended ? Date.parse(job.ready_at) - now.value : 0;
-  // The error of a failed job already shows that it has finished.
-  const reasons = data?.reasons.filter((r) => !(bad && r.kind === "finished")) ?? [];
+  // The error of a failed job already shows that it has finished. After a retry, the explanation can be the older one.
+  const reasons = data?.reasons.filter((r) => r.kind !== "finished" || (!bad && job.finished_at)) ?? [];
   return html`<section
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
     aria-label="Why the job is not running"

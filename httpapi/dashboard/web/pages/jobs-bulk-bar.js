@@ -36,7 +36,7 @@ const bulkEditSchema = {
       description: "Jobs with a higher priority run first.",
     },
     queue: { type: "string", title: "Queue" },
-    delay: { type: "string", title: "Delay", description: "A duration such as 10m. Use 0s to run now." },
+    delay: { type: "string", title: "Delay", description: "A duration such as 10m. Use 0s to remove the delay." },
     pinned_version: pinnedVersionField,
   },
 };

@@ -12,11 +12,12 @@ import { Time, Elapsed, elapsed, formatDuration, parseDuration, errorSummary } f
 /** @import { Column } from "../lib/table.js" */
 
 /**
- * Returns a job's most relevant message: its error, progress message, pause reason or cancellation
- * reason.
+ * Returns a job's most relevant message: the reason for its cancellation, its error, its progress message or
+ * the reason for its pause.
  * @param {JobRow} j
  */
 const latestMessage = (j) =>
+  (j.state === "cancelled" ? j.cancel_reason : undefined) ??
   errorSummary(j.error) ??
   (j.warning && `warning: ${j.warning}`) ??
   (j.finished_at ? undefined : j.progress?.message) ??

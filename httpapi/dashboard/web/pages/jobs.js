@@ -107,7 +107,19 @@ export default function Jobs({ query }) {
       })
     }
     <${StaleSearchNotice} />
-    ${filter !== "retrying=true" && list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter. To narrow it, add a state, type, queue or time range.</p>`}`;
+    ${filter !== "retrying=true" && list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter. ${narrowingHint(filter)}</p>`}`;
+}
+
+/**
+ * Suggests the indexed terms that a filter lacks.
+ * @param {string} filter
+ */
+function narrowingHint(filter) {
+  const query = toQuery(filter);
+  const missing = ["state", "type", "queue", "created_after"].filter((term) => !query[term]);
+  return missing.length
+    ? `To narrow it, add ${new Intl.ListFormat("en", { type: "disjunction" }).format(missing)}.`
+    : "";
 }
 
 /**

@@ -15,6 +15,8 @@ import { editLimit, formatRate } from "./limits.js";
 export default function Limit({ params }) {
   const key = params["key"] ?? "";
   const limit = useResource(path("/v1/limits/{key}", key), { watch: ["limit:" + key, "job"] });
+  // A key without a limit, a pause or jobs is not stored, as after it has been resumed.
+  if (limit.error?.status === 404) return h(LimitDetails, { limit: { key, declared: false, revision: 0 } });
   return loaded(limit, (l) => h(LimitDetails, { limit: l }));
 }
 
@@ -30,7 +32,7 @@ function LimitDetails({ limit: l }) {
   const most = l.concurrency ?? usage.concurrency;
   return html`<${PageHeader}
       title=${l.key}
-      note=${paused ? html`<${StateBadge} of="paused" /> <${Time} at=${paused.at} ago />${paused.by && ` by ${paused.by}`}${paused.reason && `: ${paused.reason}`}` : l.description}
+      note=${paused ? html`<${StateBadge} of="paused" /> <${Time} at=${paused.at} ago />${paused.by && ` by ${paused.by}`}${paused.reason && `: ${paused.reason}`}` : (l.description ?? (!l.declared && "No limit is declared for this key."))}
     >
       <${Actions}
         of=${[

@@ -66,6 +66,16 @@ export async function editLimit(limit) {
   if (made) toast({ text: `Limit ${made.key} saved` });
 }
 
+/**
+ * Describes where the limit of a key comes from, if none is declared for the key itself.
+ * @param {string} key
+ * @param {Api<"Limit">[]} limits  In the order of their keys, so the longest matching prefix is last.
+ */
+function originOf(key, limits) {
+  const pattern = limits.findLast((l) => l.declared && l.key.endsWith("*") && key.startsWith(l.key.slice(0, -1)));
+  return pattern ? `defined by ${pattern.key}` : "defined by jobs";
+}
+
 export default function Limits() {
   const limits = useResource("/v1/limits", { watch: ["limit", "job"] });
   const omitted = limits.data?.omitted_keys;
@@ -115,7 +125,8 @@ export default function Limits() {
             title: "Description",
             width: "2fr",
             wide: true,
-            cell: (l) => l.description ?? (l.declared ? "" : html`<span class="dim">defined by jobs</span>`),
+            cell: (l) =>
+              l.description ?? (l.declared ? "" : html`<span class="dim">${originOf(l.key, all.limits)}</span>`),
           },
         ],
       }),

@@ -16,14 +16,14 @@ import { outageFilters, retryRuns } from "./outage.js";
 const maxRows = 4;
 
 /**
- * @param {"queues" | "types"} collection
+ * @param {"queues/{name}" | "types/{name}" | "limits/{key}"} resource
  * @param {string} name
  */
-const resume = (collection, name) =>
+const resume = (resource, name) =>
   performAction({
     label: "Resume",
     confirm: `The waiting jobs of ${name} will start.`,
-    call: request("POST", path(`/v1/${collection}/{name}/resume`, name)),
+    call: request("POST", path(`/v1/${resource}/resume`, name)),
     done: `${name} resumed`,
   });
 
@@ -51,12 +51,13 @@ const endDispatchDelay = () =>
 function fixButton(c) {
   const button = (/** @type {string} */ label, /** @type {() => unknown} */ run) =>
     html`<button type="button" onClick=${run}>${label}</button>`;
-  const { kind, queue, type } = c;
+  const { kind, queue, type, limit } = c;
   if (kind === "cluster_paused" && hasPermission("admin", { cluster: true })) return button("Resume", resumeCluster);
   if (kind === "dispatch_delayed" && hasPermission("admin", { cluster: true }))
     return button("Start jobs now", endDispatchDelay);
-  if (kind === "queue_paused" && queue) return button("Resume", () => resume("queues", queue));
-  if (kind === "type_paused" && type) return button("Resume", () => resume("types", type));
+  if (kind === "queue_paused" && queue) return button("Resume", () => resume("queues/{name}", queue));
+  if (kind === "type_paused" && type) return button("Resume", () => resume("types/{name}", type));
+  if (kind === "limit_paused" && limit) return button("Resume", () => resume("limits/{key}", limit));
   const page = parseRoute(pageOf(c));
   const filter = page.query["filter"] ?? "";
   if (page.path === "dead-letters" || filter.includes("retrying=true"))

@@ -31,11 +31,11 @@ export default function Rollouts({ query }) {
       about=${[
         {
           title: "Work",
-          width: "4fr",
+          width: "3fr",
           cell: describeWork,
           note: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.match,
         },
-        { title: "Targets", width: "2fr", cell: describeTargets, note: describeSteps },
+        { title: "Targets", width: "9.5rem", cell: describeTargets, note: describeSteps },
       ]}
       empty=${html`<p>No rollouts found. To start one, run:</p>
         <code>${cliCommand("rollout", "start", "--on", "id=*", "--batch", "25%", "--", "uptime")}</code>`}

@@ -2,10 +2,13 @@
 
 import { html, useEffect, useRef, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
-import { cliFlags, path, request } from "../lib/api.js";
+import { cliFlags, get, path, request } from "../lib/api.js";
 import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
 import { useForm } from "../lib/form-state.js";
+import { fieldText, sameJson } from "../lib/json.js";
+import { readFresh } from "../lib/recheck.js";
+import { useResource } from "../lib/resource.js";
 import { repeatWindow } from "../lib/repeat-guard.js";
 import { hasPermission, runTarget, isApprover, principal } from "../lib/access.js";
 import { Card } from "../lib/components.js";
@@ -32,18 +35,36 @@ export function PendingInputs({ run, graph }) {
     const asks = graph.find((n) => n.id === w.step)?.approval;
     if (!asks || !isApprover(run.workflow, asks)) return null;
     const me = principal.value?.identity;
-    const hasVoted = w.run === run.id && run.steps.find((s) => s.id === w.step)?.votes?.some((v) => v.by === me);
     const mayApprove = !me || asks.allow_self || (me !== run.created_by && !run.initiators?.includes(me));
-    return !hasVoted
-      ? html`<${ApprovalForm}
-          key=${[w.run, w.step, w.request].join()}
-          waiting=${w}
-          asks=${asks}
-          mayApprove=${mayApprove}
-        />`
-      : null;
+    const key = [w.run, w.step, w.request].join();
+    return html`<${Approval} key=${key} run=${run} waiting=${w} asks=${asks} mayApprove=${mayApprove} />`;
   });
 }
+
+/** @typedef {{waiting: Api<"WaitingStep">, asks: NonNullable<Node["approval"]>, mayApprove: boolean}} ApprovalProps */
+
+/** @param {Api<"Run">} run @param {Api<"WaitingStep">} waiting */
+const votesOf = (run, waiting) => run.steps.find((s) => s.id === waiting.step)?.votes ?? [];
+
+/**
+ * Renders the form of an approval once its earlier votes are known, unless the user has voted.
+ * @param {ApprovalProps & {run: Api<"Run">}} props
+ */
+function Approval({ run, ...props }) {
+  const { waiting, asks } = props;
+  // The votes of a step in a loop are in the run of its iteration.
+  const isNested = waiting.run !== run.id && asks.count > 1;
+  const nested = useResource(isNested ? path("/v1/runs/{id}", waiting.run) : null, { watch: ["run:" + waiting.run] });
+  if (nested.loading) return null;
+
+  const owner = waiting.run === run.id ? run : nested.data;
+  const votes = owner ? votesOf(owner, waiting) : [];
+  if (votes.some((v) => v.by && v.by === principal.value?.identity)) return null;
+  return html`<${ApprovalForm} ...${props} votes=${votes} />`;
+}
+
+/** @param {Api<"Vote">[]} votes */
+const latestAnswer = (votes) => votes.findLast((v) => v.form !== undefined);
 
 /** @param {Api<"WaitingStep">} w */
 const iterationText = (w) => (w.loop ? `Iteration ${w.iteration} of ${w.loop}. ` : "");
@@ -67,9 +88,12 @@ function describeVote(decision, { step }, needed) {
 
 /**
  * The form has no submit button, so that Enter in a field decides nothing.
- * @param {{waiting: Api<"WaitingStep">, asks: NonNullable<Node["approval"]>, mayApprove: boolean}} props
+ * @param {ApprovalProps & {votes: Api<"Vote">[]}} props
  */
-function ApprovalForm({ waiting, asks, mayApprove }) {
+function ApprovalForm({ waiting, asks, mayApprove, votes }) {
+  // The last vote's values become the step's output, so the form starts with those of the vote before it.
+  const earlier = latestAnswer(votes);
+  const acknowledged = useRef(earlier?.form);
   const [reason, setReason] = useState("");
   const decision = useRef(/** @type {Decision} */ ("approve"));
   const call = (/** @type {Decision} */ word, /** @type {unknown} */ response) =>
@@ -78,7 +102,16 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
     });
   const form = useForm({
     title: `Vote on step ${waiting.step}`,
-    start: { value: asks.form ? initialValue(asks.form) : undefined },
+    start: { value: earlier?.form ?? (asks.form ? initialValue(asks.form) : undefined) },
+    prepare: async (response) => {
+      if (decision.current === "reject" || !asks.form || asks.count < 2) return;
+      const latest = latestAnswer(votesOf(await readFresh(() => get(path("/v1/runs/{id}", waiting.run))), waiting));
+      if (!latest || [acknowledged.current, response].some((known) => sameJson(known, latest.form))) return;
+      acknowledged.current = latest.form;
+      throw new Error(
+        `Not approved yet, because ${latest.by ?? "another approver"} has answered ${fieldText(latest.form)} in the meantime. Approve again to replace that answer with yours.`,
+      );
+    },
     schema: /** @type {import("../lib/openapi.js").Schema | undefined} */ (asks.form),
     call: (response) => call(decision.current, response),
     then: () => toast({ text: describeVote(decision.current, waiting, asks.count) }),
@@ -99,7 +132,8 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
         ${waiting.until && html`Expires at <${Time} at=${waiting.until} />.`}
       </p>
       ${!mayApprove && html`<p>You started this run, so someone else must approve it.</p>`}
-      ${mayApprove && asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form.value} onChange=${form.setValue} pointer="/form" errors=${form.errors} title="Response" />`}
+      ${asks.form && earlier && html`<p>${earlier.by ?? "Another approver"} answered <code>${fieldText(earlier.form)}</code>. The values of the last approval apply.</p>`}
+      ${mayApprove && asks.form && html`<${SchemaOrJsonField} allowsEmpty schema=${asks.form} value=${form.value} onChange=${form.setValue} pointer="/form" errors=${form.errors} title="Response" />`}
       <label class="field">
         <span>Reason <small>optional</small></span>
         <input maxlength="1000" value=${reason} onInput=${(/** @type {FieldEvent} */ e) => setReason(e.target.value)} />

@@ -15,6 +15,12 @@ import { toastError } from "../lib/toast.js";
 export const isGenerated = (name) => /^rollout-[0-9a-f]{12}$/.test(name);
 
 /**
+ * Reports whether a workflow's latest version lets new runs use earlier ones. The node has the last word.
+ * @param {Api<"Workflow">} latest
+ */
+export const mayAllowOldVersions = (latest) => /\ballow_old_versions\b/.test(latest.source ?? "");
+
+/**
  * Prompts for a workflow's input, starts a run and opens the run's page.
  * @param {string} name
  * @param {{input?: unknown, version?: number | undefined}} [options]  input is the form's initial value. The default
@@ -22,11 +28,15 @@ export const isGenerated = (name) => /^rollout-[0-9a-f]{12}$/.test(name);
  */
 export async function startRun(name, { input, version: requested } = {}) {
   try {
-    const {
-      version,
-      description,
-      input: schema = null,
-    } = await get(path("/v1/workflows/{name}", name), { version: requested });
+    const at = path("/v1/workflows/{name}", name);
+    const { version, description, input: schema = null } = await get(at, { version: requested });
+    let target = version;
+    const prepare = async () => {
+      const latest = requested ? target : (await get(at)).version;
+      if (latest === target) return;
+      target = latest;
+      throw new Error(`Version ${latest} was saved while this form was open. Run again to start it with this input.`);
+    };
     const { value, dropped } = fitValue(schema ?? {}, input);
     await openFormDialog({
       title: `Run ${name}, version ${version}`,
@@ -34,8 +44,10 @@ export async function startRun(name, { input, version: requested } = {}) {
       schema,
       value,
       pointer: "/input",
+      allowsEmpty: true,
       yes: "Run",
-      call: (input) => request("POST", path("/v1/workflows/{name}/runs", name), { body: { input, version } }),
+      prepare,
+      call: (input) => request("POST", path("/v1/workflows/{name}/runs", name), { body: { input, version: target } }),
       cli: (input) => [
         ...["workflow", "run", name],
         ...cliFlags({ version: requested }),

@@ -6,8 +6,11 @@ import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, loaded, StateBadge } from "../lib/components.js";
-import { formatCount, formatNumber } from "../lib/format.js";
+import { formatCount, formatNumber, formatRoughDuration, now, parseDuration } from "../lib/format.js";
 import { Link } from "../lib/link.js";
+import { hasPermission } from "../lib/access.js";
+import { isConnected } from "./agent-actions.js";
+import { useJob } from "./job-parts.js";
 import { describeRollback, rollbackState } from "./run-rollback.js";
 import { errorCodes } from "./run-step.js";
 
@@ -45,6 +48,9 @@ const statuses = [
 
 /** The maximum number of tiles that are rendered. */
 const pageSize = 500;
+
+/** The number of unfinished rollbacks whose agents are looked up. */
+const maxExplainedRollbacks = 10;
 
 /** Tiles show agent IDs only if at most this many targets match the filters. */
 const maxNamedTiles = 60;
@@ -91,8 +97,33 @@ export function Targets({ run, step, compensation }) {
   const rollback = describeRollback(compensation);
   const badge = rollback && html`<${StateBadge} of=${rollbackState(rollback.state, resource.data?.targets)} />`;
   return html`<${Card} class="targets" title=${`Targets of ${step}`} actions=${badge}>
+    ${resource.data?.targets
+      .filter((t) => t.rollback === "running")
+      .slice(0, maxExplainedRollbacks)
+      .map((t) => html`<${OfflineRollback} key=${t.agent} target=${t} timeout=${resource.data?.unreachable_after} />`)}
     ${loaded(resource, (r) => h(TargetBrowser, { targets: r.targets }))}
   </>`;
+}
+
+/**
+ * Points out that the rollback of a target waits for its agent, and until when.
+ * @param {{target: Target, timeout: string | undefined}} props
+ */
+function OfflineRollback({ target: { agent: id, rollback_job, rollback_run }, timeout }) {
+  const agent = useResource(hasPermission("view") ? path("/v1/agents/{id}", id) : null, { watch: ["agent:" + id] });
+  const isOffline = agent.error?.status === 404 || (!!agent.data && !isConnected(agent.data));
+  const job = useJob(isOffline ? rollback_job : undefined).data;
+  const run = useResource(isOffline && rollback_run ? path("/v1/runs/{id}", rollback_run) : null).data;
+  if (!isOffline) return null;
+
+  // The leader counts from when it noticed, so this is an estimate.
+  const startedAt = (job ?? run)?.created_at;
+  const since = startedAt && Math.max(Date.parse(startedAt), Date.parse(agent.data?.disconnected_at ?? startedAt));
+  const left = since && timeout && since + parseDuration(timeout) - now.value;
+  return html`<p class="warns" role="status">
+    The rollback is waiting for ${id}, which is offline.${" "}
+    ${!!left && `It gives up on that agent ${left > 1000 ? "in about " + formatRoughDuration(left) : "soon"}.`}
+  </p>`;
 }
 
 /** @param {{targets: Target[]}} props */
@@ -247,6 +278,14 @@ function TargetDetails({ target: t }) {
         ["Batch", t.batch],
         ["Job", t.job && html`<${Link} href=${link(["jobs", t.job])}>job ${t.job}</>`],
         ["Run", t.run && html`<${Link} href=${link(["runs", t.run])}>run ${t.run}</>`],
+        [
+          "Rollback job",
+          t.rollback_job && html`<${Link} href=${link(["jobs", t.rollback_job])}>job ${t.rollback_job}</>`,
+        ],
+        [
+          "Rollback run",
+          t.rollback_run && html`<${Link} href=${link(["runs", t.rollback_run])}>run ${t.rollback_run}</>`,
+        ],
       ]}
     />
     ${error(t.state === "skipped" ? "Reason" : "Error", t.error)} ${error("Rollback error", t.rollback_error)}

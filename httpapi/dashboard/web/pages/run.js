@@ -3,7 +3,7 @@
 
 import { h, html, useEffect } from "../lib/ui.js";
 import { Reasons } from "../lib/advice.js";
-import { runTarget } from "../lib/access.js";
+import { hasPermission, runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
@@ -167,6 +167,11 @@ function RunActions({ run, open }) {
   const to = (/** @type {"pause" | "resume" | "cancel" | "rollback" | "terminate"} */ verb) =>
     request("POST", path(`/v1/runs/{id}/${verb}`, run.id));
   const name = `Run ${run.id}`;
+  const ownSchedule =
+    run.cause?.kind === "schedule" && hasPermission("operate", { workflow: run.workflow }) && run.schedule;
+  const schedule = useResource(ownSchedule ? path("/v1/schedules/{name}", ownSchedule) : null, {
+    watch: ["schedule:" + ownSchedule],
+  });
   // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
   const isIteration = !!run.loop_step;
   const isRollout = !!run.graph?.some((n) => n.rollout);
@@ -210,7 +215,8 @@ function RunActions({ run, open }) {
           ...retryRunAction(run, isRollout && retryEffect),
         },
       run.cause?.kind === "schedule" &&
-        !!run.schedule && {
+        !!run.schedule &&
+        schedule.error?.status !== 404 && {
           label: "Run schedule again", // a copy of the run would escape the overlap policy
           needs: "operate",
           on: { workflow: run.workflow },
@@ -325,8 +331,10 @@ function RunWarnings({ warnings }) {
  */
 function RunExplanation({ run }) {
   const { data } = useResource(path("/v1/runs/{id}/explain", run.id), { watch: ["run:" + run.id] });
-  if (!data?.reasons.length) return null;
+  // Just after a retry or a rollback has reopened the run, the explanation can be the older one.
+  const reasons = data?.reasons.filter((r) => r.kind !== "finished") ?? [];
+  if (!reasons.length) return null;
   return html`<section class="card why" aria-label="Why the run has not finished">
-    <${Reasons} reasons=${data.reasons} />
+    <${Reasons} reasons=${reasons} />
   </section>`;
 }

@@ -6,7 +6,7 @@ import { shellQuote } from "../lib/api.js";
 import { SchemaField } from "../lib/form.js";
 import { fieldOf, fieldText } from "../lib/json.js";
 
-/** @typedef {{type?: string, payload?: unknown, requires?: string}} Template */
+/** @typedef {{type?: string | undefined, payload?: unknown, requires?: string | undefined}} Template */
 
 const defaultShell = "/bin/sh";
 
@@ -27,6 +27,9 @@ function commandOf(template) {
     line: usesShell ? words.at(-1) : words.map(shellQuote).join(" "),
   };
 }
+
+/** @param {Template | undefined} template */
+export const isBlankCommand = (template) => !commandOf(template).line?.trim();
 
 /**
  * @param {object} props

@@ -5,6 +5,7 @@ import { html, useEffect, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
 import { get, path, request, send } from "../lib/api.js";
 import { SchemaField } from "../lib/form.js";
+import { reportUnparsedText } from "../lib/form-inputs.js";
 import { useForm } from "../lib/form-state.js";
 import { fieldOf, isJsonObject, sameJson } from "../lib/json.js";
 import { schemaOf } from "../lib/openapi.js";
@@ -14,11 +15,12 @@ import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
-import { CommandFields } from "./schedule-command.js";
+import { CommandFields, isBlankCommand } from "./schedule-command.js";
 import { useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Schema } from "../lib/openapi.js" */
+/** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Draft } from "../lib/routes.js" */
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
@@ -121,6 +123,9 @@ function Form({ name, start, schemas }) {
     title: `Save ${to}`,
     start,
     load: name ? () => loadSchedule(name) : undefined,
+    prepare: async ({ template }) => {
+      if (target === "Command" && isBlankCommand(template)) throw new Error("Enter a command.");
+    },
     call: (value, old, exists) =>
       exists
         ? request("PATCH", at, { query: { replace: objectFields }, body: patchBetween(old, forTarget(value)) })
@@ -163,7 +168,7 @@ function Form({ name, start, schemas }) {
           </div>
           <${SchemaField} schema=${{ type: "string", description: "The time zone in which the expressions are evaluated, such as Europe/Berlin." }} name="Time zone" pointer="/timezone" errors=${errors} value=${body.timezone} onChange=${set("timezone")} />
           <div class="tabs" role="group" aria-label="Schedule target">
-            ${["Command", "Job", "Workflow"].map((t) => html`<button type="button" aria-pressed=${t === target} onClick=${() => setTarget(t)}>${t}</button>`)}
+            ${["Command", "Job", "Workflow"].map((t) => html`<button type="button" aria-pressed=${t === target} onClick=${(/** @type {FieldEvent} */ e) => reportUnparsedText(e.target.form) || setTarget(t)}>${t}</button>`)}
           </div>
           ${target === "Command" && html`<${CommandFields} value=${template} saved=${before.template} errors=${errors} onChange=${set("template")} />`}
           ${
@@ -235,7 +240,10 @@ function Preview({ name, body }) {
     template: body.workflow || body.template?.type ? body.template : { type: "echo" },
   };
   useEffect(() => {
-    if (![body.expressions].flat().join("").trim()) return setSeen(null);
+    if (![body.expressions].flat().join("").trim()) {
+      setWrong(null);
+      return setSeen(null);
+    }
     const end = new AbortController();
     const timer = setTimeout(() => {
       send(request("POST", "/v1/schedules/preview", { body: ask }), end.signal).then(

@@ -24,11 +24,11 @@ const hostOf = (s) => s.host ?? s.template?.requires;
 
 /** @type {import("../lib/table.js").Column<Schedule>[]} */
 const columns = [
-  { ...nameColumn, sort: (s) => s.name, width: "2fr", note: (s) => s.summary },
+  { ...nameColumn, sort: (s) => s.name, width: "3fr", note: (s) => s.summary },
   {
     title: "Command",
     sort: targetOf,
-    width: "3fr",
+    width: "2.5fr",
     wide: true,
     cell: (s) => (s.command ? html`<code class="two-lines" title=${s.command}>${s.command}</code>` : targetOf(s)),
     note: (s) => s.description,

@@ -4,11 +4,13 @@ import { html, useRef, useState } from "../lib/ui.js";
 import { Actions, performAction } from "../lib/action.js";
 import { get, namespace, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
-import { atRevision } from "../lib/mutate.js";
+import { atRevision, mutate } from "../lib/mutate.js";
+import { readFresh } from "../lib/recheck.js";
 import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, loaded } from "../lib/components.js";
-import { toast } from "../lib/toast.js";
+import { toast, toastError } from "../lib/toast.js";
+import { useUnsavedChanges } from "../lib/unsaved.js";
 import { formatCount } from "../lib/format.js";
 import { switchNamespace } from "../lib/router.js";
 
@@ -30,35 +32,55 @@ export default function Settings() {
         settings,
         (all) =>
           html`<ul class="settings">
-            ${all.settings.filter(fits).map((s) => html`<${Setting} key=${s.name} of=${s} revision=${all.revision} />`)}
+            ${all.settings.map((s) => html`<${Setting} key=${s.name} of=${s} revision=${all.revision} matches=${fits(s)} />`)}
           </ul>`,
       )}
     </>`;
 }
 
-/** @param {{of: Api<"Setting">, revision: number}} props */
-function Setting({ of: s, revision }) {
-  const [value, setValue] = useState(/** @type {string | null} */ (null));
+/** @param {string} name @param {string | null} value  null resets the setting. */
+const setRequest = (name, value) => request("PATCH", "/v1/settings", { body: { [name]: value } });
+
+/**
+ * Reports that a setting was changed, and offers to restore it. All settings share one revision, so Undo compares
+ * this setting's value instead.
+ * @param {string} text
+ * @param {Api<"Setting">} before
+ * @param {Api<"Settings">} after
+ */
+function offerUndo(text, before, after) {
+  const valueIn = (/** @type {Api<"Settings">} */ all) => all.settings.find((s) => s.name === before.name)?.value;
+  const undo = async () => {
+    const current = await readFresh(() => get("/v1/settings"));
+    if (valueIn(current) !== valueIn(after)) throw new Error(`${before.name} has changed since you saved it.`);
+    await mutate(atRevision(setRequest(before.name, before.overridden ? before.value : null), current.revision));
+    toast({ text: "Undone" });
+  };
+  toast({ text, action: { label: "Undo", run: () => void undo().catch((err) => toastError(err, "Undo")) } });
+}
+
+/** @param {{of: Api<"Setting">, revision: number, matches: boolean}} props  matches is false if the search excludes it. */
+function Setting({ of: s, revision, matches }) {
+  const [typed, setTyped] = useState(/** @type {string | null} */ (null));
+  const value = typed?.trim() ?? null;
+  useUnsavedChanges(typed !== null);
   const [before, setBefore] = useState(s.value);
   const edit = (/** @type {string} */ text) => {
     if (value === null) setBefore(s.value);
-    setValue(text === s.value ? null : text);
+    setTyped(text === s.value ? null : text);
   };
-  const call = (/** @type {string | null} */ v) => request("PATCH", "/v1/settings", { body: { [s.name]: v } });
-  const undo = call(s.overridden ? s.value : null);
   const set = {
     label: "Save",
     needs: "admin",
     on: { cluster: true },
     primary: true,
     confirm: ![before, value].includes(s.value) && `${s.name} was changed to ${s.value} while you were editing it.`,
-    call: atRevision(call(value), revision),
-    undo,
+    call: atRevision(setRequest(s.name, value), revision),
     cli: ["settings", "set", `${s.name}=${value}`],
-    done: `${s.name} set to ${value}`,
-    then: () => {
+    then: (/** @type {Api<"Settings">} */ saved) => {
+      offerUndo(`${s.name} set to ${value}`, s, saved);
       setBefore(value ?? "");
-      setValue((typed) => (typed === value ? null : typed)); // the user may have continued to type
+      setTyped((latest) => (latest === typed ? null : latest)); // the user may have continued to type
     },
   };
   const reset = {
@@ -66,10 +88,9 @@ function Setting({ of: s, revision }) {
     needs: "admin",
     on: { cluster: true },
     confirm: `This changes ${s.name} from ${s.value} to its default, ${s.default}.`,
-    call: atRevision(call(null), revision),
-    undo,
+    call: atRevision(setRequest(s.name, null), revision),
     cli: ["settings", "reset", s.name],
-    done: `${s.name} reset to ${s.default}`,
+    then: (/** @type {Api<"Settings">} */ saved) => offerUndo(`${s.name} reset to ${s.default}`, s, saved),
   };
   const isSaving = useRef(false);
   const save = async (/** @type {Event} */ e) => {
@@ -79,6 +100,7 @@ function Setting({ of: s, revision }) {
     await performAction(set);
     isSaving.current = false;
   };
+  if (!matches && typed === null) return null;
   return html`<li>
     <form onSubmit=${save}>
       <label for=${"set-" + s.name}><code>${s.name}</code></label>
@@ -91,7 +113,7 @@ function Setting({ of: s, revision }) {
           id=${"set-" + s.name}
           size="9"
           disabled=${!hasPermission("admin", { cluster: true })}
-          value=${value ?? s.value}
+          value=${typed ?? s.value}
           onInput=${(/** @type {FieldEvent} */ e) => edit(e.target.value)}
         />
         <${Actions} about=${s.name} of=${[value === null ? s.overridden && reset : set]} />
@@ -100,13 +122,33 @@ function Setting({ of: s, revision }) {
   </li>`;
 }
 
+/**
+ * Throws if a namespace has resources that prevent its deletion, but that the list of namespaces does not count.
+ * @param {string} name
+ */
+async function requireNoDefinitions(name) {
+  const query = { namespace: name };
+  const [{ workflows }, { artifacts }, { alerts }, { channels }] = await Promise.all([
+    get("/v1/workflows", { ...query, limit: 1 }),
+    get("/v1/artifacts", { ...query, limit: 1 }),
+    get("/v1/alerts", query),
+    get("/v1/channels", query),
+  ]);
+  const kinds = Object.entries({ workflows, artifacts, alerts, channels }).filter(([, all]) => all.length);
+  if (kinds.length) throw new Error(`First delete the ${kinds.map(([kind]) => kind).join(", ")} of ${name}.`);
+}
+
 /** @param {Api<"Namespace">} namespace */
-const removeNamespaceAction = ({ name, revision }) => ({
+const removeNamespaceAction = ({ name, revision, jobs, schedules, types, agents }) => ({
   label: "Delete",
+  unavailable:
+    Object.keys(jobs).length + schedules + types + agents > 0 &&
+    "First delete the namespace's jobs, schedules and job types, and stop its agents.",
   needs: "admin",
   on: { cluster: true },
   danger: true,
   review: async () => {
+    await requireNoDefinitions(name);
     const { secrets } = await get("/v1/secrets", { namespace: name });
     const names = secrets.map((s) => s.name).join(", ");
     const warning = names && `This permanently deletes ${formatCount(secrets.length, "secret")}: ${names}. `;
@@ -158,10 +200,7 @@ function Namespaces() {
                 ${formatCount(n.agents, "agent")}${n.secrets && `, ${formatCount(n.secrets, "secret")}`}</small
               >
               ${!here && html`<button type="button" onClick=${() => switchNamespace(n.name)}>Switch</button>`}
-              <${Actions}
-                about=${n.name}
-                of=${[!here && n.name !== "default" && jobs === 0 && !n.schedules && !n.types && !n.agents && removeNamespaceAction(n)]}
-              />
+              <${Actions} about=${n.name} of=${[!here && n.name !== "default" && removeNamespaceAction(n)]} />
             </li>`;
           })}
         </ul>`,

@@ -6,7 +6,7 @@ import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
 import { Card, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
-import { Time } from "../lib/format.js";
+import { formatRoughDuration, now, Time } from "../lib/format.js";
 import { useList } from "../lib/list.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
@@ -53,6 +53,17 @@ export const createTokenAction = (identity) => ({
   run: () => createToken(identity),
 });
 
+/**
+ * Renders when a token was last used. The cluster records that at most once an hour.
+ * @param {{at: string | undefined}} props
+ */
+function LastUse({ at }) {
+  if (!at) return "never used";
+  const hour = 3_600_000;
+  const age = now.value - Date.parse(at);
+  return age < 2 * hour ? "used within the last 2 hours" : `last used about ${formatRoughDuration(age)} ago`;
+}
+
 /** @param {{query: Record<string, string>}} props */
 export default function Tokens({ query }) {
   const seesAll = hasPermission("admin", { cluster: true });
@@ -78,8 +89,7 @@ export default function Tokens({ query }) {
             ${t.id === principal.value?.token?.id && html`<span class="state good">this session</span>`}
             <span class="text">${t.description}</span>
             <small
-              >${t.kind}, created <${Time} at=${t.created_at} ago />,${" "}
-              ${t.last_used_at ? html`last used about <${Time} at=${t.last_used_at} ago />` : "never used"},${" "}
+              >${t.kind}, created <${Time} at=${t.created_at} ago />,${" "} <${LastUse} at=${t.last_used_at} />,${" "}
               ${t.expires_at ? html`expires <${Time} at=${t.expires_at} ago />` : "never expires"}</small
             >
             <${Actions}
@@ -91,8 +101,8 @@ export default function Tokens({ query }) {
                   danger: true,
                   confirm:
                     t.kind === "session"
-                      ? "This signs the session out."
-                      : "Clients and agents that use this token will be disconnected.",
+                      ? `This signs out the session ${t.id} of ${t.identity}.`
+                      : `Clients and agents that use the token ${t.id} of ${t.identity} will be disconnected.`,
                   call: request("DELETE", path("/v1/tokens/{id}", t.id)),
                   seen: {},
                   cli: ["token", "revoke", t.id],

@@ -3,7 +3,8 @@
 import { errorSummary } from "../lib/format.js";
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
-import { path } from "../lib/api.js";
+import { Actions } from "../lib/action.js";
+import { path, request } from "../lib/api.js";
 import { ErrorMessage, PageHeader, StateBadge } from "../lib/components.js";
 import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
@@ -21,7 +22,18 @@ export default function Type({ params }) {
   const note = definition?.paused
     ? html`<${StateBadge} of="paused" /> ${definition.pause_reason}`
     : definition?.description;
-  return html`<${PageHeader} title=${type} note=${note}><a href=${link("jobs", { filter: "type=" + type })}>View jobs</a></>
+  const resume = {
+    label: "Resume",
+    needs: "operate",
+    primary: true,
+    call: request("POST", path("/v1/types/{name}/resume", type)),
+    cli: ["type", "resume", type],
+    done: `Job type ${type} resumed`,
+  };
+  return html`<${PageHeader} title=${type} note=${note}>
+      <a href=${link("jobs", { filter: "type=" + type })}>View jobs</a>
+      <${Actions} on=${{ type }} of=${[definition?.paused && resume]} />
+    </>
     ${definition?.circuit_breaker && html`<${Circuit} type=${type} open=${Boolean(definition.circuit_opened_at)} />`}
     <${HistoryCharts} scope=${{ type }} />
     ${dead.error && html`<${ErrorMessage} error=${dead.error} retry=${dead.reload} />`}

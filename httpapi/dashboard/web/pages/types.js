@@ -2,7 +2,8 @@
 
 import { html } from "../lib/ui.js";
 import { Sparkline } from "../lib/chart.js";
-import { loaded, PageHeader } from "../lib/components.js";
+import { loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
 import { table } from "../lib/table.js";
 import { TimePicker, timeRange } from "../lib/time-range.js";
@@ -44,6 +45,9 @@ export default function Types() {
   const totals = useHistory({ group_by: "type", compare: true, points: false, max_series: maxTypes });
   const trends = useHistory({ group_by: "type", max_series: maxTrends });
   const comparable = useComparableCounts(totals.data);
+  const paused = useResource("/v1/types", { query: { paused: true, limit: maxTypes }, watch: ["type"] }).data?.types;
+  const pauseBadge = (/** @type {Api<"HistorySeries">} */ s) =>
+    paused?.some((t) => t.name === s.name) && html` <${StateBadge} of="paused" />`;
   const typeLink = (/** @type {Api<"HistorySeries">} */ s) => link(["types", s.name ?? ""], timeRange().query);
   /** @type {(name: string, measure: Measure, look: string) => Column<Api<"HistorySeries">>} */
   const trendColumn = (name, measure, look) => ({
@@ -59,7 +63,12 @@ export default function Types() {
   });
   /** @type {Column<Api<"HistorySeries">>[]} */
   const columns = [
-    { title: "Type", width: "2fr", sort: (s) => s.name, cell: (s) => html`<a href=${typeLink(s)}>${s.name}</a>` },
+    {
+      title: "Type",
+      width: "2fr",
+      sort: (s) => s.name,
+      cell: (s) => html`<a href=${typeLink(s)}>${s.name}</a>${pauseBadge(s)}`,
+    },
     totalColumn("Completed", measures.completed, comparable),
     trendColumn("Completed jobs", measures.completed, "good"),
     { ...totalColumn("Failed", measures.failed, comparable), width: "6.5rem" },

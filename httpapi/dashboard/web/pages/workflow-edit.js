@@ -119,6 +119,7 @@ function Form({ name, start, isOldVersion }) {
       text: "Shows which steps would run with this input. Nothing is saved or started.",
       schema: check?.input ?? null,
       pointer: "/input",
+      allowsEmpty: true,
       yes: "Show plan",
       call: (input) => ({ ...validateRequest(source), query: { input: JSON.stringify(input ?? {}) } }),
     });
@@ -134,6 +135,8 @@ function Form({ name, start, isOldVersion }) {
   useCommands([{ label: "Save workflow", keys: "mod+s", run: save }]);
   const newer = /** @type {Loaded} */ (form.loaded).version;
   const problems = check?.problems ?? [];
+  const isRenamed = !!name && ![name, ""].includes(declaredName(source));
+  const problemCount = problems.length + Number(isRenamed);
   return html`<${PageHeader}
       title=${name ? `Edit ${name}` : "New workflow"}
       note=${name ? `Based on version ${start.version}. Runs in progress keep the version that they started with.` : "Press Ctrl+Space to autocomplete and Ctrl+S to save."}
@@ -142,15 +145,16 @@ function Form({ name, start, isOldVersion }) {
         <${Link} optional class="button" href=${name ? link(["workflows", name]) : link("workflows")}>Cancel</>
         <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call: form.requestFor(source), cli: ["workflow", "apply", "-f", `${to}.yaml`] }])}>Show command</button>
         <button type="button" disabled=${!check?.valid} onClick=${dryRun}>Dry run</button>
-        <button type="button" class="primary" disabled=${!changed || problems.length > 0} aria-disabled=${form.busy} onClick=${save}>Save</button>
+        <button type="button" class="primary" disabled=${!changed || problemCount > 0} aria-disabled=${form.busy} onClick=${save}>Save</button>
       </div>
     </>
     ${form.status}
+    ${isRenamed && html`<p class="wrong" role="status">A workflow cannot be renamed. Restore the name ${name}, or copy the definition to a new workflow.</p>`}
     ${form.loaded !== start && newer && html`<p><a href=${link(["workflows", to], { tab: "source", version: String(newer) })} target="_blank">View version ${newer} in a new tab</a></p>`}
     <div class="beside edits" ...${form.attributes}>
       <${Card}
         title="Definition"
-        actions=${check && html`<span class=${problems.length ? "state bad" : "state good"} role="status">${problems.length ? formatCount(problems.length, "problem") : "valid"}</span>`}
+        actions=${check && html`<span class=${problemCount ? "state bad" : "state good"} role="status">${problemCount ? formatCount(problemCount, "problem") : "valid"}</span>`}
       >
         <${Editor} value=${start.value} onChange=${(/** @type {string} */ text) => latest.current.setValue(text)} problems=${check?.problems} />
       </>

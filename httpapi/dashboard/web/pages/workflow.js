@@ -12,7 +12,7 @@ import { returnToList } from "../lib/link.js";
 import { Diff } from "./workflow-diff.js";
 import { Graph, stepKindLabel } from "./workflow-graph.js";
 import { Editor } from "./workflow-source.js";
-import { startRun } from "./run-start.js";
+import { mayAllowOldVersions, startRun } from "./run-start.js";
 import { RunTable, versionColumn } from "./runs.js";
 import { openStates } from "./workflows.js";
 
@@ -27,7 +27,7 @@ export default function Workflow({ params, query }) {
   const version = Number(query["version"]) || undefined;
   const chosen = useResource(version ? at : null, { query: { version }, watch });
   return loaded(latest, (newest) =>
-    loaded(version ? chosen : latest, (w) => h(WorkflowDetails, { workflow: w, newest: newest.version, query })),
+    loaded(version ? chosen : latest, (w) => h(WorkflowDetails, { workflow: w, latest: newest, query })),
   );
 }
 
@@ -42,8 +42,9 @@ async function reviewDeletion(name) {
   return { confirm: `This permanently deletes all versions of the workflow. Finished runs are kept.${warning}` };
 }
 
-/** @param {{workflow: Api<"Workflow">, newest: number, query: Record<string, string>}} props */
-function WorkflowDetails({ workflow: w, newest, query }) {
+/** @param {{workflow: Api<"Workflow">, latest: Api<"Workflow">, query: Record<string, string>}} props */
+function WorkflowDetails({ workflow: w, latest, query }) {
+  const newest = latest.version;
   const { version } = w;
   const oldVersion = version === newest ? undefined : version;
   const run = () => startRun(w.name, { version: oldVersion });
@@ -57,7 +58,11 @@ function WorkflowDetails({ workflow: w, newest, query }) {
           {
             label: oldVersion ? `Run version ${version}` : "Run",
             needs: "submit",
-            primary: true,
+            primary: !oldVersion,
+            unavailable:
+              !!oldVersion &&
+              !mayAllowOldVersions(latest) &&
+              "An old version can run only if the latest one sets allow_old_versions.",
             call: request("POST", path("/v1/workflows/{name}/runs", w.name), { body: { version: oldVersion } }),
             cli: ["workflow", "run", w.name, ...cliFlags({ version: oldVersion })],
             run,
