@@ -1,4 +1,4 @@
-import type { TemporalDuration } from "./temporal.js";
+import type { TemporalDuration, TemporalInstance } from "./temporal.js";
 
 /**
  * The ID of a job or a batch, or a fencing token, such as "41".
@@ -14,5 +14,5 @@ export type AnyID = string | number | bigint;
 /** A number of milliseconds, a string such as "250ms", "1h30m" or "7d", or a Temporal.Duration without months or years. */
 export type Duration = number | string | TemporalDuration;
 
-/** An RFC 3339 timestamp or a Date. */
-export type Time = string | Date;
+/** An RFC 3339 timestamp, a Date, a Temporal.Instant or a Temporal.ZonedDateTime. */
+export type Time = string | Date | TemporalInstance<"Instant"> | TemporalInstance<"ZonedDateTime">;

@@ -11,6 +11,7 @@ const duration = (text: string) => Temporal.Duration.from(text);
 const hour = duration("PT1H");
 const moment = duration("PT0.01S");
 const zoned = Temporal.ZonedDateTime.from("2100-01-02T04:00:00+01:00[Europe/Paris]");
+const times = [zoned, zoned.toInstant()];
 
 const { addr, client, submit } = await startFixture({ drainTimeout: hour, stopGrace: duration("PT2S") });
 
@@ -74,5 +75,17 @@ it("accepts a duration as the delay of a snooze or retry", async () => {
 		await until("the job is scheduled", async () => (await client.get(id)).state === "scheduled");
 		const minutes = (Date.parse((await client.get(id)).readyAt!) - Date.now()) / 60_000;
 		assert.ok(minutes > 50 && minutes < 70, `the job runs in ${minutes} minutes`);
+	}
+});
+
+it("accepts times in submissions and filters", async () => {
+	for (const time of times) {
+		const job = await client.submit({ type: "unhandled", runAt: time });
+		assert.equal(Date.parse(job.runAt!), zoned.epochMilliseconds);
+
+		assert.equal((await client.list({ createdBefore: time }).next()).done, false);
+		assert.equal((await client.list({ createdAfter: time }).next()).done, true);
+		const { matched } = await client.deadLetters.purge({ filter: { createdAfter: time } }, { dryRun: true });
+		assert.equal(matched, 0);
 	}
 });

@@ -4,6 +4,7 @@ import { checkCamelCase, givenOptions, rejectOptions } from "../check-options.js
 import { rawID } from "../json.js";
 import { snakeCase } from "../names.js";
 import type { AnyID, Duration, Time } from "../scalars.js";
+import { fromTemporalTime, isTemporalDuration } from "../temporal.js";
 import type { BatchState, State } from "../types.js";
 import { formatDuration } from "../encode.js";
 import { encodeData } from "../value.js";
@@ -148,7 +149,14 @@ export interface CallOptions {
 	fireAndForget?: boolean;
 }
 
-export type QueryValues = Record<string, OneOrMany<string | number | boolean | Date> | undefined>;
+export type QueryValues = Record<string, OneOrMany<number | boolean | Time | Duration> | undefined>;
+
+function formatQueryItem(item: number | boolean | Time | Duration): string {
+	if (isTemporalDuration(item)) {
+		return formatDuration(item);
+	}
+	return types.isDate(item) ? item.toISOString() : String(fromTemporalTime(item));
+}
 
 /** Builds a query string. It omits undefined, false and empty values, and joins arrays with commas. */
 export function toQuery(values: QueryValues): URLSearchParams {
@@ -160,7 +168,7 @@ export function toQuery(values: QueryValues): URLSearchParams {
 		}
 
 		const items = [value ?? []].flat();
-		const text = items.map((item) => (types.isDate(item) ? item.toISOString() : String(item))).join();
+		const text = items.map(formatQueryItem).join();
 		// An empty metadata value is a valid condition.
 		const isOmitted = value === false || (text === "" && !isMetadata);
 		if (!isOmitted) {
