@@ -60,7 +60,8 @@ type sagaStatement struct {
 	Map    string          `json:"map,omitempty"`
 	Body   []sagaStatement `json:"body,omitempty"`
 	// Undo gives a step a compensation whose effect is "undo" and the step's result. It is "works", "fails",
-	// "throws" if it cannot be built, or "delayed" if it has options that the cluster must ignore.
+	// "throws" if it cannot be built, "refused" if a node rejects it, or "delayed" if it has options that the
+	// cluster must ignore.
 	Undo     string `json:"undo,omitempty"`
 	Always   bool   `json:"always,omitempty"`
 	NoEffect bool   `json:"no_effect,omitempty"`
@@ -190,6 +191,9 @@ func sagaOptions[T any](name string, s sagaStatement, describe func(T) string) (
 			undo.Does = "fail"
 		}
 		child := scriptChild("", undo)
+		if s.Undo == "refused" {
+			child.Options.Queue = "not a name"
+		}
 		if s.Undo == "delayed" {
 			child.Options.Delay = 24 * time.Hour
 			child.Options.Unique = new(api.UniquePolicy)
@@ -275,6 +279,17 @@ func TestRetriedJobContinuesItsSaga(t *testing.T) {
 		sagaScript: sagaScript{Program: []sagaStatement{{Saga: "order", Body: body}}},
 		State:      "completed",
 		Effects:    []string{"charge", "ship"},
+	})
+}
+
+func TestRefusedCompensationLeavesASagaUndecided(t *testing.T) {
+	t.Parallel()
+	body := []sagaStatement{{Step: "charge", Undo: "works"}, {Step: "reserve", Undo: "refused"}, {Step: "ship"}}
+	runOnNode(t, sagaCase{
+		sagaScript: sagaScript{Program: []sagaStatement{{Saga: "order", Body: body}}},
+		State:      "failed",
+		Error:      job.SagaUndecidedKind,
+		Effects:    []string{"charge", "reserve"},
 	})
 }
 

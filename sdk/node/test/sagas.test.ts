@@ -36,7 +36,7 @@ interface Statement {
 	ms?: number;
 	effect?: string;
 	does?: "fail" | "fail_once" | "hang";
-	undo?: "works" | "fails" | "throws" | "delayed";
+	undo?: "works" | "fails" | "throws" | "delayed" | "refused";
 	always?: boolean;
 	no_effect?: boolean;
 }
@@ -120,7 +120,11 @@ class Interpreter {
 			const subject = [(result as string | string[] | undefined) ?? `${name} without a result`].flat().join("+");
 			const program = [{ step: `undo ${subject}`, does: undo === "fails" ? "fail" : undefined }];
 			const options = undo === "delayed" ? { delay: "24h", unique: true as const } : {};
-			return child("test", { program }, { metadata: this.job.metadata, ...options });
+			return child(
+				"test",
+				{ program },
+				{ metadata: this.job.metadata, priority: undo === "refused" ? 99 : 0, ...options },
+			);
 		};
 		return { compensate: undo && compensate, always, noEffect: no_effect };
 	}
@@ -217,6 +221,17 @@ describe("sagas on a node", { concurrency: 8, timeout: 300_000 }, () => {
 		await client.rollback(id);
 		await client.wait(id);
 		assert.deepEqual(effects, ["charge", "undo charge"]);
+	});
+
+	it("does not repeat a step whose compensation is refused", async () => {
+		const effects: string[] = [];
+		const program: Statement[] = [
+			{ saga: "order", body: [charge, { step: "reserve", undo: "refused" }, { step: "ship" }] },
+		];
+		const id = await submit(interpret(effects), { payload: { program } });
+		await client.wait(id);
+		await client.retry(id);
+		assert.deepEqual([(await client.wait(id)).error?.kind, effects], ["saga_undecided", ["charge", "reserve"]]);
 	});
 
 	for (const isLast of [false, true]) {

@@ -38,6 +38,8 @@ def options(job: AnyJob, name: str, s: Statement) -> Step:
             raise ZeroDivisionError
         subject = "+".join(result) if isinstance(result, list) else result or f"{name} without a result"
         undo = {"step": f"undo {subject}", "does": "fail" if s["undo"] == "fails" else ""}
+        if s["undo"] == "refused":
+            return child(job, [undo], priority=99)
         return child(job, [undo], delay=86400, unique=True) if s["undo"] == "delayed" else child(job, [undo])
 
     limits: dict[str, Any] = {"timeout": 0.05, "max_attempts": 1} if s.get("does") == "hang" else {}

@@ -110,6 +110,23 @@ def test_crashes_in_an_always_step_roll_back(order: Order) -> None:
     assert order.wait()[2] == ["charge", "undo ship without a result", "undo charge"]
 
 
+@pytest.mark.parametrize("type", HANDLERS)
+def test_refused_compensation_does_not_repeat_its_step(order: Order, type: str) -> None:
+    order.submit(saga(CHARGE, {"step": "reserve", "undo": "refused"}, {"step": "ship"}), type)
+    assert order.wait() == ("failed", "saga_undecided", ["charge", "reserve"])
+
+    order.client.retry(order.id)
+    assert order.wait() == ("failed", "saga_undecided", ["charge", "reserve"])
+
+
+@pytest.mark.parametrize("type", HANDLERS)
+def test_fallback_follows_a_history_that_is_read_in_pages(order: Order, type: str) -> None:
+    names = [f"{number:0150}" for number in range(200)]
+    block = saga(CHARGE, *({"step": name} for name in names), {"step": "ship", "does": "fail"})
+    order.submit([{"try": block, "catch": [{"step": "fallback"}]}], type)
+    assert order.wait() == ("completed", None, ["charge", *names, "undo charge", "fallback"])
+
+
 def test_retry_resumes_a_failed_rollback(order: Order) -> None:
     order.submit(saga(CHARGE, {"step": "reserve", "undo": "fails"}, {"raise": "always"}))
     assert order.wait() == ("failed", "compensation_failed", ["charge", "reserve"])
