@@ -9,5 +9,6 @@
 //
 //   - watcher.go: scans the tree and emits the events.
 //   - writers_linux.go: tracks the files that are open for writing.
+//   - lease_linux.go: checks for a writer whose events are missing or ambiguous.
 //   - history.go: saves the reported files across restarts.
 package filewatch

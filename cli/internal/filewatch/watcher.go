@@ -180,14 +180,14 @@ func (w *Watcher) scan(ctx context.Context) error {
 // reportIfComplete emits a file's event if the file has settled and no writer is known to have it open.
 func (w *Watcher) reportIfComplete(ctx context.Context, root *os.Root, name string, file *version) error {
 	if since, isWriting := w.writers.writingSince(name); isWriting {
-		if time.Since(since) >= openFileWarningDelay && !since.Equal(file.warnedFor) {
-			file.warnedFor = since
-			w.cfg.Log.Warn("a watched file is still open for writing; it will be reported when its writer closes it",
-				"directory", w.cfg.Dir, "path", name)
-		}
+		w.warnIfOpenTooLong(name, file, since)
 		return nil
 	}
 	if time.Since(file.firstSeen) < w.cfg.Settle {
+		return nil
+	}
+	if w.writers.hasUnseenWriter(name) {
+		w.warnIfOpenTooLong(name, file, file.firstSeen)
 		return nil
 	}
 
@@ -202,6 +202,15 @@ func (w *Watcher) reportIfComplete(ctx context.Context, root *os.Root, name stri
 	file.reported = true
 	w.history.add(name, file.stamp)
 	return nil
+}
+
+// warnIfOpenTooLong logs one warning for the write that started at since.
+func (w *Watcher) warnIfOpenTooLong(name string, file *version, since time.Time) {
+	if time.Since(since) >= openFileWarningDelay && !since.Equal(file.warnedFor) {
+		file.warnedFor = since
+		w.cfg.Log.Warn("a watched file is still open for writing; it will be reported when its writer closes it",
+			"directory", w.cfg.Dir, "path", name)
+	}
 }
 
 // evictMissingFiles stops tracking the files that the latest scan did not find. It keeps the files under an

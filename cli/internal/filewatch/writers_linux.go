@@ -68,6 +68,9 @@ type activity struct {
 	isModified bool
 	// closedSize is the file's size when it was last known to be complete, or -1.
 	closedSize int64
+	// mayHaveWriter is set if the events cannot rule out a writer: the file was created before its new
+	// directory was watched, or the process that closed it may have been one of several.
+	mayHaveWriter bool
 }
 
 // newWriterTracker returns a tracker for the tree at root. The caller must close it.
@@ -148,10 +151,17 @@ func (t *writerTracker) addWatch(name string) {
 }
 
 // addNewTree watches a new directory without waiting for the next scan, by when a writer may have paused.
-func (t *writerTracker) addNewTree(top string) {
+// isCreated is false for a directory that was moved.
+func (t *writerTracker) addNewTree(top string, isCreated bool) {
 	_ = fs.WalkDir(os.DirFS(t.root), top, func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.IsDir() {
+		if err != nil {
 			return nil //nolint:nilerr // the scan reports the error
+		}
+		if !entry.IsDir() {
+			if key := t.keyOf(name); isCreated && t.dirs[key.dir] != nil && t.files[key] == nil {
+				t.track(key, &activity{closedSize: t.size(key), mayHaveWriter: true})
+			}
+			return nil
 		}
 		if strings.HasPrefix(entry.Name(), ".") {
 			return fs.SkipDir
@@ -193,12 +203,26 @@ func (t *writerTracker) writingSince(name string) (since time.Time, isWriting bo
 	defer t.mu.Unlock()
 	t.readEvents()
 
-	key := fileKey{t.descriptors[path.Dir(name)], path.Base(name)}
+	key := t.keyOf(name)
 	file := t.files[key]
 	if file == nil || file.changedAt.IsZero() {
 		return time.Time{}, false
 	}
 	return file.changedAt, file.opens > 0 || file.isModified && t.size(key) > file.closedSize
+}
+
+// hasUnseenWriter reports whether a file has a writer that writingSince misses. Call it only for a file that has
+// settled, because the check briefly blocks a process that opens the file for writing.
+func (t *writerTracker) hasUnseenWriter(name string) bool {
+	t.mu.Lock()
+	file := t.files[t.keyOf(name)]
+	mayHaveWriter := file != nil && file.mayHaveWriter
+	t.mu.Unlock()
+	return mayHaveWriter && isOpenForWriting(t.fullPath(name))
+}
+
+func (t *writerTracker) keyOf(name string) fileKey {
+	return fileKey{t.descriptors[path.Dir(name)], path.Base(name)}
 }
 
 // size returns a file's size, or -1 if it cannot be read.
@@ -244,7 +268,7 @@ func (t *writerTracker) handleEvent(event unix.InotifyEvent, base string) {
 	case event.Mask&unix.IN_ISDIR == 0:
 		t.handleFileEvent(event, fileKey{int(event.Wd), base})
 	case event.Mask&(unix.IN_CREATE|unix.IN_MOVED_TO) != 0:
-		t.addNewTree(path.Join(dir.name, base))
+		t.addNewTree(path.Join(dir.name, base), event.Mask&unix.IN_CREATE != 0)
 	}
 }
 
@@ -272,7 +296,7 @@ func (t *writerTracker) handleFileEvent(event unix.InotifyEvent, key fileKey) {
 			file.opens = max(0, file.opens-1)
 		}
 	case unix.IN_CLOSE_WRITE:
-		t.track(key, &activity{closedSize: t.size(key)})
+		t.track(key, &activity{closedSize: t.size(key), mayHaveWriter: true})
 	case unix.IN_MOVED_FROM:
 		t.moving[event.Cookie] = file
 		delete(t.files, key)

@@ -74,6 +74,33 @@ func TestOpenFiles(t *testing.T) {
 			f.appendByte(writer)
 			f.expectOnlyAfterClose(writer, "new 1 false")
 		},
+		"a paused writer whose file another process opens for writing": func(f *fixture) {
+			writer := f.open("new")
+			f.appendByte(writer)
+			f.check(f.open("new").Close())
+			f.expect(3*time.Minute, "")
+			f.expectOnlyAfterClose(writer, "new 1 false")
+			f.expectOneWarning("still open for writing")
+		},
+		"a writer that starts before its new directory is watched": func(f *fixture) {
+			f.write("a/b/complete", 2)
+			writer := f.open("a/b/new")
+			f.appendByte(writer)
+			f.expect(3*settle, "a/b/complete 2 false")
+			f.expectOnlyAfterClose(writer, "a/b/new 1 false")
+		},
+		"a reader does not delay a complete file": func(f *fixture) {
+			f.write("new", 1)
+			reader, err := os.Open(f.path("new"))
+			f.check(err)
+			defer reader.Close()
+			f.expect(3*settle, "new 1 false")
+		},
+		"an open file that is moved in is reported after the settle time": func(f *fixture) {
+			f.appendByte(f.open("../complete"))
+			f.check(os.Rename(f.path("../complete"), f.path("new")))
+			f.expect(3*settle, "new 1 false")
+		},
 		"a writer that outlives the previous watcher": func(f *fixture) {
 			writer := f.open("new")
 			f.restart()

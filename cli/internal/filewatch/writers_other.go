@@ -20,6 +20,8 @@ func (*writerTracker) watch(string) {}
 
 func (*writerTracker) finishScan() {}
 
+func (*writerTracker) hasUnseenWriter(string) bool { return false }
+
 func (*writerTracker) writingSince(string) (since time.Time, isWriting bool) {
 	return time.Time{}, false
 }
