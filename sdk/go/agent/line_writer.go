@@ -20,6 +20,9 @@ const redrawInterval = 5 * time.Second
 // return inside a line is more likely to come from data with Windows line endings than from a progress bar.
 const minRedraws = 2
 
+// cursorUp is the ANSI sequence with which a nested progress bar, such as tqdm's, returns from its own row.
+const cursorUp = "\x1b[A"
+
 // LogWriter returns a writer that adds lines to the job's log at the given level. It is intended
 // for the output of a process.
 //
@@ -60,6 +63,8 @@ type lineState struct {
 	// starts a redraw or is part of the line ending.
 	afterReturn bool
 	redraws     int
+	// rowsUp is how many newlines only lead back to the redrawn line, because it ends with cursorUp.
+	rowsUp int
 	// isContinued is set once a part of the line has been logged.
 	isContinued bool
 }
@@ -71,7 +76,9 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	for line := range bytes.Lines(p) {
 		text, complete := bytes.CutSuffix(line, []byte("\n"))
 		w.appendText(text)
-		if complete {
+		if complete && w.line.rowsUp > 0 {
+			w.line.rowsUp--
+		} else if complete {
 			w.emitLine(strings.TrimSuffix(string(w.partialLine), "\r"), false)
 			w.partialLine = w.partialLine[:0]
 			w.line = lineState{}
@@ -110,6 +117,11 @@ func (w *lineWriter) appendText(text []byte) {
 		}
 		w.partialLine = append(w.partialLine, state...)
 		w.line.afterReturn = hasReturn
+		w.line.rowsUp = 0
+		for w.line.redraws > 0 && !hasReturn && bytes.HasSuffix(state, []byte(cursorUp)) {
+			state = state[:len(state)-len(cursorUp)]
+			w.line.rowsUp++
+		}
 		text = rest
 	}
 }

@@ -81,6 +81,18 @@ func TestOutput(t *testing.T) {
 			want(t, "when it ends", added{"\r25", false}, added{"next", false})
 		})
 	})
+	t.Run("a nested progress bar stays one line", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			o, want := record()
+			write(o, "\router")
+			for n := range 5 {
+				write(o, "\n\n", fmt.Sprint("\rinner ", n), cursorUp+cursorUp)
+			}
+			write(o, "done\nplain"+cursorUp+"\nnext\n")
+			want(t, "at its end", added{"\router", false}, added{"", false},
+				added{"inner 4" + cursorUp + cursorUp + "done", false}, added{"plain" + cursorUp, false}, added{"next", false})
+		})
+	})
 	t.Run("only repeated carriage returns drop text", func(t *testing.T) {
 		for line, logged := range map[string]string{
 			"1%\r2%\r3%\r":             "3%",

@@ -46,3 +46,13 @@ it("logs the latest state of a progress bar that stalls", async () => {
 	output.write("\r4%\r5%\nnext\n");
 	assert.deepEqual(lines, ["3%…", "\r5%", "next"]);
 });
+
+it("keeps a nested progress bar on one line", () => {
+	const { job, lines } = recordingJob(false);
+	const output = job.output("stderr");
+	for (const n of [1, 2, 3, 4]) {
+		output.write(`\n\n\rinner ${n}\x1b[A\x1b[A`);
+	}
+	output.write("done\nplain\x1b[A\nnext\n");
+	assert.deepEqual(lines, ["", "", "inner 4\x1b[A\x1b[Adone", "plain\x1b[A", "next"]);
+});

@@ -14,6 +14,8 @@ import { abridge, maxLogLineBytes, minRedraws, splitLines, splitLongLine } from 
 const partialLineTimeout = 1000;
 /** Replaces `partialLineTimeout` for a line that is being redrawn. */
 const redrawInterval = 5000;
+/** The ANSI sequence with which a nested progress bar, such as tqdm's, returns from its own row. */
+const cursorUp = "\x1b[A";
 
 /**
  * The maximum number of writes per stream, and of streams per job, that wait for space in the log
@@ -34,6 +36,8 @@ export class LogLineWriter extends Writable {
 	/** Whether the line ends with a carriage return, which starts a redraw unless a newline follows. */
 	#afterReturn = false;
 	#redraws = 0;
+	/** How many newlines only lead back to the redrawn line, because it ends with `cursorUp`. */
+	#rowsUp = 0;
 	/** Whether a part of the line has been logged. */
 	#isContinued = false;
 	#timer: NodeJS.Timeout | undefined;
@@ -132,6 +136,10 @@ export class LogLineWriter extends Writable {
 		const rest = lines.pop()!;
 		for (const line of lines) {
 			this.#append(line);
+			if (this.#rowsUp > 0) {
+				this.#rowsUp--;
+				continue;
+			}
 			this.#emitLine(this.#partial.replace(/\r$/, ""), false);
 			this.#startLine();
 		}
@@ -158,6 +166,13 @@ export class LogLineWriter extends Writable {
 				this.#startRedraw();
 			}
 			this.#partial += state;
+		}
+
+		if (text !== "" && this.#redraws > 0) {
+			this.#rowsUp = 0;
+			while (text.endsWith(cursorUp, text.length - this.#rowsUp * cursorUp.length)) {
+				this.#rowsUp++;
+			}
 		}
 	}
 
