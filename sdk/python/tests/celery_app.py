@@ -64,6 +64,18 @@ def chatty() -> None:
     logging.getLogger("library").error("from %s", "a library")
 
 
+@app.task(name="progress")
+def progress() -> None:
+    for n in range(1000):
+        print(f"\rleading {n}", end="")
+    print("\n", end="")
+    for name in "ab":
+        print(f"\rskipped {name}")
+    print("plain")
+    for n in range(1000):
+        print(f"trailing {n}", end="\r")
+
+
 @app.task(name="fail_once")
 def fail_once(name: str) -> str:
     is_first = not (DIRECTORY / f"{name}.events").exists()

@@ -193,6 +193,13 @@ def test_log_records_reach_the_job(site: PoolSite) -> None:
     assert lines == [("warn", "from the task's logger"), ("error", "from a library")]
 
 
+def test_log_keeps_the_latest_state_of_a_progress_bar(site: PoolSite) -> None:
+    job = site.finished_job(site.send("progress"))
+    lines = [line.text for line in site.client.logs(job.id)]
+    assert len(lines) < 20
+    assert {"leading 999", "skipped a", "skipped b", "plain", "trailing 999"} <= set(lines)
+
+
 @pytest.mark.parametrize("name", ["Send mail", "service.tasks.sync", "celery.control"])
 def test_invalid_and_privileged_names(site: PoolSite, name: str) -> None:
     result = site.send(name)
