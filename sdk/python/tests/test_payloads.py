@@ -128,6 +128,14 @@ def test_result_whose_model_rejects_its_own_null_is_not_discarded(model):
     assert run_handler(task, task.submission()).result == {}
 
 
+def test_result_omits_only_the_null_that_its_annotation_rejects() -> None:
+    class Report(Count):
+        error: str | None = None
+
+    task = task_returning(Report(), Report)
+    assert run_handler(task, task.submission()).result == {"error": None}
+
+
 def test_step_result_keeps_its_unset_fields():
     def load() -> Patch:
         return Patch(name="Ada")
