@@ -9,7 +9,6 @@ import { abandon, poolFor, problemOf, proxyFor, retryAfterOf } from "../proxy.js
 import { performance } from "../real-time.js";
 import { deadline } from "../timers.js";
 import type { Submission } from "../types.js";
-import { LeaderPreference } from "./leader.js";
 import { sendUpload, type Upload } from "./upload.js";
 
 /** An API request. */
@@ -236,36 +235,4 @@ export function networkError(
 		return failure("unreachable", `no node is listening at ${addr}`, hint);
 	}
 	return failure("unreachable", `cannot reach ${addr}: ${cause.message}`, "check the address and the network");
-}
-
-/** The addresses of a cluster, and which of them to try first. */
-export class Endpoints {
-	current: Endpoint;
-	readonly leader: LeaderPreference;
-
-	constructor(readonly all: readonly Endpoint[]) {
-		this.current = all[0]!;
-		this.leader = new LeaderPreference(all);
-	}
-
-	/** Returns all endpoints, starting with the one after `endpoint`. */
-	after(endpoint: Endpoint): Endpoint[] {
-		const next = this.all.indexOf(endpoint) + 1;
-		return [...this.all.slice(next), ...this.all.slice(0, next)];
-	}
-
-	/** Selects the next endpoint, unless another request has already left this one. */
-	leave(endpoint: Endpoint): void {
-		this.leader.leave(endpoint);
-		if (this.current === endpoint) {
-			this.current = this.after(endpoint)[0]!;
-		}
-	}
-
-	/** Leaves an endpoint that has not responded. A frozen node keeps its connections open, so they are closed too. */
-	leaveSilent(endpoint: Endpoint): void {
-		endpoint.silentSince = undefined;
-		endpoint.closeIdle();
-		this.leave(endpoint);
-	}
 }

@@ -2,15 +2,8 @@ import { OrreryError } from "../errors.js";
 import { clearTimeout, performance, setTimeout } from "../real-time.js";
 import { deadline } from "../timers.js";
 import { onAbort } from "./abort.js";
-import {
-	networkError,
-	timeoutError,
-	type Endpoint,
-	type Endpoints,
-	type Reply,
-	type Request,
-	type Try,
-} from "./endpoint.js";
+import { networkError, timeoutError, type Endpoint, type Reply, type Request, type Try } from "./endpoint.js";
+import type { Endpoints } from "./endpoints.js";
 
 /** The range of the delay between rounds of tries. All durations in this file are in milliseconds. */
 const minBackoff = 50;

@@ -2,7 +2,7 @@ import { OrreryError } from "../errors.js";
 import { performance } from "../real-time.js";
 import { deadline } from "../timers.js";
 import { onAbort } from "./abort.js";
-import type { Endpoints } from "./endpoint.js";
+import type { Endpoints } from "./endpoints.js";
 
 /** The timeout of a readiness check. All durations in this file are in milliseconds. */
 const checkTimeout = 500;
