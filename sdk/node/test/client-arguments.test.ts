@@ -21,7 +21,7 @@ const job = { type: "t" };
 /** The arguments of every method that sends a request, without the final options. */
 const signatures: [target: object, methods: string, ...args: unknown[]][] = [
 	[client, "list events agents"],
-	[client, "get wait result cancel retry watch logs", "1"],
+	[client, "get wait result cancel retry rollback watch logs", "1"],
 	[client, "signal", "1", "name", null],
 	[client, "call invoke", "name", null],
 	[client, "submit submitAndWait", job],
