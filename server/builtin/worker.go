@@ -26,7 +26,7 @@ type WorkerConfig struct {
 	// Argv is the program and its arguments. It must not be empty.
 	Argv []string
 	// MaxCalls is the number of calls that run concurrently, each in a process of its own. Further
-	// calls wait. It defaults to runtime.NumCPU(). Jobs are limited only by the agent's slots.
+	// calls wait. It defaults to runtime.GOMAXPROCS(0). Jobs are limited only by the agent's slots.
 	MaxCalls int
 	// Grace is how long a process has to finish a cancelled job before it is terminated. It
 	// defaults to 5 seconds.
@@ -71,7 +71,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (*Worker, error) {
 		panic("builtin: RegisterWorker requires a call to builtin.Main at the start of main")
 	}
 
-	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, runtime.NumCPU())
+	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, runtime.GOMAXPROCS(0))
 	cfg.Grace = cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
 
