@@ -71,6 +71,7 @@ func TestStoredShellOperatorsKeepWorking(t *testing.T) {
 		setCommand(&schedule.Spec.Template.Spec)
 		a.propose(schedule, &command.SetWorkflow{Name: "w", Source: []byte(workflow(stored))})
 
+		a.post("/v1/dead-letters/retry", `{"ids":[`+strings.TrimPrefix(failed, "/v1/jobs/")+`],"payload":`+newArgv+`}`).wantStatus(400)
 		a.post(failed+"/retry", "").wantStatus(200)
 		a.post("/v1/schedules/s/run", "").wantStatus(201)
 		a.post("/v1/workflows/w/runs", `{}`).wantStatus(201)
@@ -81,6 +82,7 @@ func TestStoredShellOperatorsKeepWorking(t *testing.T) {
 		}
 
 		for payload, status := range map[string]int{sameArgv: 200, newArgv: 400} {
+			a.patch(failed, `{"payload":`+payload+`}`).wantStatus(status)
 			a.patch("/v1/schedules/s", `{"template":{"payload":`+payload+`}}`).wantStatus(status)
 			if r := a.put("/v1/workflows/w", workflow(payload)); r.status/100 != status/100 {
 				t.Errorf("saving the workflow with %s: got %s", payload, r.body)

@@ -59,7 +59,11 @@ func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
 	if rejection != nil {
 		return rejection
 	}
-	return cmp.Or(checkStartTime(j, e.change, job.TimeOf(time.Now())), e.checkKeysUnchanged(j.Spec))
+	return cmp.Or(
+		CheckNewCommand(j.Type, e.change.Payload, j.Payload),
+		checkStartTime(j, e.change, job.TimeOf(time.Now())),
+		e.checkKeysUnchanged(j.Spec),
+	)
 }
 
 // checkKeysUnchanged rejects a change that would alter the job's uniqueness digest or one of its
