@@ -209,7 +209,7 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 		if secret.Line > 0 {
 			source = fmt.Sprintf("%s:%d", secret.Path, secret.Line)
 		}
-		a.out.StderrPrintf("pass the value of %s (%s) on standard input to %s\n", secret.Variable, source, a.command("secret set %s", secret.Name))
+		a.out.StderrPrintf("pass %s (%s) on standard input to %s\n", secret.Content(), source, a.command("secret set %s", secret.Name))
 	}
 	a.out.StderrPrintf("apply the output with %s\n", a.command("apply -f FILE"))
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")

@@ -7,7 +7,7 @@
 //   - pipelines.go chooses the shell for a command with a pipeline.
 //   - purpose.go and names.go name schedules after those programs.
 //   - comments.go turns comments into descriptions.
-//   - secrets.go replaces credentials with references to secrets.
+//   - secrets.go and inline.go replace credentials with references to secrets.
 //   - mail.go reports mail that no longer reaches anyone.
 //   - resources.go builds and encodes schedules and alerts.
 //   - system.go finds crontabs and detects the settings of the local machine.

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
@@ -218,10 +219,8 @@ func (p *fileParser) setVariable(name, value string) error {
 		p.warnf("as in cron, TZ affects only the commands; the schedules use %s", p.zone)
 	case (name == "SHELL" || name == "HOME") && !strings.HasPrefix(value, "/"):
 		return fmt.Errorf("%s is %q; use an absolute path", name, value)
-	case isCredential(name, value):
-		if problem := secretProblem(name, value); problem != "" {
-			p.warnReadable(name, problem)
-		}
+	case isCredential(name, value) && job.ValidateSecretName(name) != "":
+		return fmt.Errorf("%q holds a credential, but a secret cannot provide it, because its name %s; set it in a script", name, job.ValidateSecretName(name))
 	case name == "PATH" && strings.ContainsAny(value, "$~"):
 		p.warnf("as in cron, $ and ~ are not expanded in PATH")
 	}

@@ -191,7 +191,6 @@ func TestDiagnostics(t *testing.T) {
 		{line: "0 0 * * 5#3 root a", warning: `read as "5"`},
 		{line: "0 */2 * * * root a", warning: "daylight"},
 		{line: "CRON_TZ=UTC", warning: "--dialect cronie"},
-		{line: "PGPASSWORD=x", warning: "secret"},
 		{line: "60 * * * * root a", err: "invalid minute"},
 		{line: "*/0 * * * * root a", err: "invalid minute"},
 		{line: "5/10 * * * * root a", err: "invalid minute"},

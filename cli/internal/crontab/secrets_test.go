@@ -3,8 +3,11 @@ package crontab
 import (
 	"bytes"
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestCredentialsBecomeSecrets(t *testing.T) {
@@ -15,6 +18,7 @@ func TestCredentialsBecomeSecrets(t *testing.T) {
 		"SLACK_WEBHOOK_URL=https://example.com/plumKettle",
 		"@daily PGPASSWORD=plumKettle pg_dump", "@daily export API_TOKEN='plumKettle'; sync",
 		`@daily docker run -e DB_PASS="plumKettle" backup`, "@daily mysqldump --password=plumKettle shop",
+		"FTPPASS=plumKettle", "DB_PASS_PROD=plumKettle", "API_KEY_2=plumKettle", "REDISCLI_AUTH=plumKettle", "PGPASSWORD=~plum.Kettle",
 	} {
 		im := convert(t, Debian, "alice", line+"\n@hourly report\n")
 		var output bytes.Buffer
@@ -29,11 +33,60 @@ func TestCredentialsBecomeSecrets(t *testing.T) {
 	}
 }
 
+func TestCommandsReceiveTheirCredentials(t *testing.T) {
+	shell, err := exec.LookPath("sh")
+	if err != nil {
+		t.Skip(err)
+	}
+
+	for entry, want := range map[string]string{
+		"PGPASSWORD=Zq\n@daily printenv PGPASSWORD":              "Zq",
+		`@daily PGPASSWORD=Zq printenv PGPASSWORD`:               "Zq",
+		`@daily PGPASSWORD=Zq\!plum~1 printenv PGPASSWORD`:       "Zq!plum~1",
+		`@daily PGPASSWORD="Zq\!\$1" printenv PGPASSWORD`:        `Zq\!$1`,
+		`@daily sh -c 'PGPASSWORD=Zq-plum printenv PGPASSWORD'`:  "Zq-plum",
+		`@daily sh -c "A_TOKEN='Zq plum' printenv A_TOKEN"`:      "Zq plum",
+		`@daily H=db; URL=pg://a:Zq-plum@$H/b printenv URL`:      "pg://a:Zq-plum@db/b",
+		`@daily echo "pg://a:Zq@db/b" 'x?token=Zq-plum&a=1'`:     "pg://a:Zq@db/b x?token=Zq-plum&a=1",
+		`@daily echo $(echo mysqldump -u root -pZq-plum shop)`:   "mysqldump -u root -pZq-plum shop",
+		`@daily echo mysql -p'Zq plum' sshpass -p Zq-pear`:       "mysql -pZq plum sshpass -p Zq-pear",
+		`@daily echo curl -u a:Zq -H "Authorization: Bearer Zq"`: "curl -u a:Zq -H Authorization: Bearer Zq",
+		`@daily echo --api-key=Zq-plum --password Zq-pear`:       "--api-key=Zq-plum --password Zq-pear",
+	} {
+		im := convert(t, Debian, "alice", entry+"\n")
+		var output bytes.Buffer
+		if err := im.WriteYAML(&output); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(strings.ToLower(output.String()), "zq") || len(im.Warnings) > 0 {
+			t.Errorf("%s: got the warnings %v and the output %s", entry, im.Warnings, &output)
+		}
+
+		cmd := exec.CommandContext(t.Context(), shell, "-c", string(im.Schedules[0].Template.Payload.script()))
+		cmd.Env = cmd.Environ()
+		for _, s := range im.Secrets {
+			if strings.HasPrefix(s.Content(), `"value=" followed by`) {
+				s.value = "value=" + s.value
+			}
+			if len(s.value) < job.MinSecretBytes {
+				t.Errorf("%s: %q is too short for a secret", entry, s.value)
+			}
+			cmd.Env = append(cmd.Env, s.Name+"="+s.value)
+		}
+		if got, err := cmd.Output(); string(got) != want+"\n" {
+			t.Errorf("%s: got %q and the error %v, want %q", entry, got, err, want)
+		}
+	}
+}
+
 func TestSettingsStayInSchedules(t *testing.T) {
 	for _, line := range []string{
 		"PGPASSFILE=/etc/pgpass", "RESTIC_PASSWORD_FILE=/etc/restic", "RESTIC_PASSWORD_COMMAND=pass restic",
 		"SSH_KEY=/root/.ssh/id_ed25519", "ROUTING_KEY=orders", "SSH_ASKPASS=/bin/false", `PGPASSWORD=""`,
 		"@daily PGPASSWORD=$(cat /etc/password) pg_dump", `@daily mysqldump --password="$PW"`,
+		"USE_TOKEN=true", "PROXY_BYPASS=example.com", "@daily sort --key=2,3 a", "@daily mysql -P3306 -p shop && mkdir -pv a",
+		"@daily ssh -o PasswordAuthentication=no -p2222 db", "@daily psql --password -h db", "@daily rsync rsync://db:873/a b@c:",
+		"@daily find /var/backups/mysql -mtime +7 -print -delete",
 	} {
 		if im := convert(t, Debian, "alice", line+"\n@hourly report\n"); len(im.Secrets)+len(im.Warnings) > 0 {
 			t.Errorf("%q: got the secrets %v and the warnings %v", line, im.Secrets, im.Warnings)
@@ -43,8 +96,7 @@ func TestSettingsStayInSchedules(t *testing.T) {
 
 func TestPasswordsThatStayCauseWarnings(t *testing.T) {
 	for _, line := range []string{
-		"PGPASSWORD=abc", "@daily PGPASSWORD=abc pg_dump", `@daily PGPASSWORD=plum\!Kettle pg_dump`,
-		"@daily pg_dump postgres://shop:plumKettle@db/shop", "@daily ssh db 'PGPASSWORD=plumKettle pg_dump'",
+		"@daily PGPASSWORD=plum${KETTLE} pg_dump", "@daily mysql -pplum'Kettle'", "SHELL=/bin/tcsh\n@daily mysql -pplumKettle",
 	} {
 		im := convert(t, Debian, "alice", line+"\n")
 		if len(im.Secrets) > 0 || len(im.Warnings) != 1 || !strings.Contains(im.Warnings[0].Message, "anyone who can view") {
