@@ -46,6 +46,7 @@ func TestSettingsAndPlainWordsAreMaskedOnlyInsideTheirSecret(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ secret, harmless string }{
 		{`{"password":"x8Kq2mZp41","routing_key":"orders.paid"}`, "orders.paid"},
+		{`{"AMQP_ROUTING_KEY":"orders.paid","cacheKey":"orders-v2"}`, "orders.paid orders-v2"},
 		{`{"key_prefix":"invoices/","keyspace":"shop_v2"}`, "s3://shop_v2/invoices/7.pdf"},
 		{`{"tokenType":"Bearer","api_key":"Example"}`, "Bearer Example"},
 		{"postgres://shop:password@db/shop", "/reset-password"},

@@ -37,7 +37,7 @@ const partLength = 32;
 
 const credentialName = /pass|secret|token|key/i;
 const settingName =
-	/(type|prefix|space|name|file|path|mode|ur[il]|endpoint)$|^(routing|partition|sort|primary|project)[_-]?key$/i;
+	/(type|prefix|space|name|file|path|mode|ur[il]|endpoint)$|(routing|partition|sort|cache)[_-]?key$|^(primary|project)[_-]?key$/i;
 const plainWord = /^[A-Za-z][a-z]{0,9}$/;
 
 /** Returns a secret and, if it is JSON, the members that nodes mask separately. */

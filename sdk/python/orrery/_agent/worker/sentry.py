@@ -15,7 +15,8 @@ from ... import _text
 
 _CREDENTIAL_NAME = re.compile("pass|secret|token|key", re.IGNORECASE)
 _SETTING_NAME = re.compile(
-    "(type|prefix|space|name|file|path|mode|ur[il]|endpoint)$|^(routing|partition|sort|primary|project)[_-]?key$",
+    "(type|prefix|space|name|file|path|mode|ur[il]|endpoint)$"
+    "|(routing|partition|sort|cache)[_-]?key$|^(primary|project)[_-]?key$",
     re.IGNORECASE,
 )
 _PLAIN_WORD = re.compile("[A-Za-z][a-z]{0,9}")
