@@ -79,6 +79,8 @@ func (f *callFlags) validate() error {
 			WithHint("remove them, or use --selector instead of --on")
 	case opts.FireAndForget && awaitsReplies:
 		return exit.Usagef("--fire-and-forget waits for no replies; remove --max-replies, --sentinel and --idle-timeout")
+	case f.stopOnValueJSON != "":
+		return checkJSONArg("--sentinel", f.stopOnValueJSON)
 	}
 	return nil
 }
@@ -187,7 +189,7 @@ type callPrinter struct {
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
-	stdoutNotUTF8  bool // set if the standard output of any agent's command was not valid UTF-8
+	stdoutDamage   stdoutDamage // the damage to the standard output of any agent's command
 	// partialLines holds the unfinished last line of each stream. If there are several agents, only whole
 	// lines are printed, so that the output of different agents is not mixed within a line.
 	partialLines map[agentStream]string
@@ -239,7 +241,10 @@ func (c *callPrinter) printResult(agent string, reply *api.CallReply) {
 	if json.Unmarshal(reply.Result, &result) == nil {
 		c.printData(agent, result.Files, nil)
 	}
-	c.stdoutNotUTF8 = c.stdoutNotUTF8 || stdoutWasNotUTF8(reply.Result)
+
+	damage := stdoutDamageOf(reply.Result)
+	damage.truncated = damage.truncated && c.app.out.JSONMode // the streamed output is complete
+	c.stdoutDamage = cmp.Or(c.stdoutDamage, damage)
 }
 
 // printData prints a JSON value on its own line, or raw bytes.
@@ -295,11 +300,12 @@ func (c *callPrinter) endLines() {
 // checkStdout fails if a program could mistake the output for the command's own. That is not so for the
 // prefixed lines of several agents.
 func (c *callPrinter) checkStdout() error {
-	if !c.stdoutNotUTF8 || c.multipleAgents && !c.app.out.JSONMode {
+	problem := c.stdoutDamage.problem()
+	if problem == "" || c.multipleAgents && !c.app.out.JSONMode {
 		return nil
 	}
 	return exit.Failuref(`set "raw" in the payload, or use `+c.app.command("exec")+" without --json",
-		"the command succeeded, but its stdout is not valid UTF-8, so some bytes were replaced")
+		"the command succeeded, but its stdout %s, so some bytes were lost", problem)
 }
 
 // reportFailures returns the command's error after the call has ended. If the only agent failed, that is

@@ -8,12 +8,33 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// stdoutWasNotUTF8 reports whether the exec handler replaced invalid bytes in the stdout of a result. Masking
-// and truncation rename the field too, but add no replacement characters.
-func stdoutWasNotUTF8(result job.JSON) bool {
+// stdoutDamage records why the exec handler left the stdout field out of a result. Masking also renames the
+// field, but does not count as damage.
+type stdoutDamage struct {
+	notUTF8, truncated bool
+}
+
+func stdoutDamageOf(result job.JSON) stdoutDamage {
 	var stdout struct {
 		Altered   string `json:"stdout_altered"`
 		Truncated string `json:"stdout_truncated"`
 	}
-	return json.Unmarshal(result, &stdout) == nil && strings.ContainsRune(stdout.Altered+stdout.Truncated, utf8.RuneError)
+	if json.Unmarshal(result, &stdout) != nil {
+		return stdoutDamage{}
+	}
+	return stdoutDamage{
+		notUTF8:   strings.ContainsRune(stdout.Altered+stdout.Truncated, utf8.RuneError),
+		truncated: stdout.Truncated != "",
+	}
+}
+
+// problem returns a phrase that completes "its stdout", or "" if there is no damage.
+func (d stdoutDamage) problem() string {
+	switch {
+	case d.notUTF8:
+		return "is not valid UTF-8"
+	case d.truncated:
+		return "is too long for a result"
+	}
+	return ""
 }

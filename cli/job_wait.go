@@ -22,7 +22,8 @@ func newJobWaitCmd(a *app) *cobra.Command {
 		Long: `Wait for a job to finish, and show its outcome and result.
 
 The exit code is 0 if the job completed, and 3 if it failed, timed out, expired or was
-cancelled. With --json, it is 1 if a command succeeded but its stdout was not UTF-8.`,
+cancelled. With --json, it is 1 if a command succeeded but its stdout was truncated
+or not UTF-8.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
 		Args: oneArg("a job ID"),
@@ -58,7 +59,7 @@ cancelled. With --json, it is 1 if a command succeeded but its stdout was not UT
 }
 
 // reportJobResult is like reportJobOutcome, but first prints the job's state and result, except in JSON mode.
-// It fails if the result was discarded, or in JSON mode if it lacks stdout because that was not UTF-8.
+// It fails if the result was discarded, or in JSON mode if it lacks stdout because that was damaged.
 func (a *app) reportJobResult(j *job.Job) error {
 	if j.ResultDiscarded {
 		return exit.Failuref("change the handler's return value; the job's work is done, so it needs no retry",
@@ -75,9 +76,9 @@ func (a *app) reportJobResult(j *job.Job) error {
 		return err
 	}
 
-	if a.out.JSONMode && j.Type == "exec" && stdoutWasNotUTF8(j.Result) {
-		return exit.Failuref(`the job needs no retry; to get the exact bytes from a command, set "raw" or "outputs" in the payload`,
-			`job %d: the command succeeded, but its stdout is not valid UTF-8, so the result has no "stdout" field`, j.ID)
+	if problem := stdoutDamageOf(j.Result).problem(); problem != "" && a.out.JSONMode && j.Type == "exec" {
+		return exit.Failuref(`the job needs no retry; to get the exact bytes from a command, set "raw", "outputs" or "artifacts" in the payload`,
+			`job %d: the command succeeded, but its stdout %s, so the result has no "stdout" field`, j.ID, problem)
 	}
 	return nil
 }
