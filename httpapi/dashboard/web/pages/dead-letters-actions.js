@@ -7,9 +7,15 @@ import { cliFlags, get, queryString, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { sameJson } from "../lib/json.js";
-import { link, navigate } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
-import { ownerAdvice, untilNow } from "./jobs-bulk.js";
+import {
+  bulkActions,
+  ownerAdvice,
+  textFilterWarning,
+  untilNow,
+  warningsForMatches,
+  watchOperation,
+} from "./jobs-bulk.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -26,17 +32,14 @@ export const filterFlags = (filter) => (queryString(filter) ? ["--filter", query
 
 /**
  * Shows a toast with the number of jobs that were changed. If the change continues in the
- * background as a bulk operation, the toast also links to the list of bulk operations.
+ * background as a bulk operation, the toast shows its progress and result.
  * @param {Api<"DeadLetterResult">} response
  * @param {string} verb
  */
 export function toastResult(response, verb) {
   const { operation } = response;
-  if (operation)
-    toast({
-      text: `${formatCount(operation.total, "job")} will be ${verb} in the background`,
-      action: { label: "View", run: () => navigate(link("operations")) },
-    });
+  const way = bulkActions.find(({ done }) => done === verb);
+  if (operation && way) watchOperation(operation, way);
   else if (response.dependency_deleted)
     toast({
       kind: "error",
@@ -76,7 +79,7 @@ async function previewRetry(shown) {
 export async function reviewRetry(shown, which = "") {
   const { filter, jobs, owned } = await previewRetry(shown);
   return {
-    confirm: `${jobs}${which} will be retried without changes.${skipNotice(owned)}`,
+    confirm: `${jobs}${which} will be retried without changes.${skipNotice(owned)} ${textFilterWarning(shown)}`,
     yes: `Retry ${jobs}`,
     call: request("POST", "/v1/dead-letters/retry", { body: { filter } }),
   };
@@ -117,7 +120,7 @@ export async function retryWithChanges(shown) {
   const newPayload = ({ payload }, before) => (sameJson(payload, before.payload) ? undefined : payload);
   const response = await openFormDialog({
     title: `Retry ${many}`,
-    text: "Values you enter replace the current values. Leave a field empty to keep it unchanged.",
+    text: `Values you enter replace the current values. Leave a field empty to keep it unchanged. ${textFilterWarning(shown)}`,
     schema: {
       type: "object",
       properties: {
@@ -147,10 +150,11 @@ export async function purge(shown) {
   const filter = await untilNow(shown, "finished_before");
   const call = request("POST", "/v1/dead-letters/purge", { body: { filter } });
   const { matched } = await send({ ...call, body: { filter, dry_run: true } });
+  const warnings = await warningsForMatches("delete", { state: "failed,timed_out", ...filter });
   await performAction({
     label: `Delete ${formatCount(matched, "job")}`,
     danger: true,
-    confirm: "This permanently deletes the jobs, including their payloads, results and logs.",
+    confirm: ["This permanently deletes the jobs, including their payloads, results and logs.", ...warnings].join(" "),
     call,
     then: (a) => toastResult(a, "deleted"),
   });

@@ -1,14 +1,16 @@
 // Applies an action to listed jobs, or to all jobs that match a filter.
 
 import { html } from "../lib/ui.js";
-import { get, namespace, path, queryString, request, send } from "../lib/api.js";
-import { onChanges } from "../lib/changes.js";
+import { get, getIfExists, namespace, path, queryString, request, send } from "../lib/api.js";
+import { onChanges, refreshAll } from "../lib/changes.js";
 import { confirmDialog } from "../lib/dialog.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { formatCount, formatNumber } from "../lib/format.js";
+import { countWarnings, jobWarnings } from "../lib/job-warnings.js";
 import { fieldOf } from "../lib/json.js";
 import { atRevision, mutate } from "../lib/mutate.js";
 import { readFresh } from "../lib/recheck.js";
+import { link } from "../lib/router.js";
 import { toast, toastError } from "../lib/toast.js";
 import { jobAllows } from "./job-actions.js";
 import { cancellationOrder } from "./cancel-order.js";
@@ -38,6 +40,58 @@ export const ownerAdvice =
 
 /** The number of IDs that a confirmation lists. */
 const maxListedIds = 50;
+
+/** The number of rejections that a result explains. */
+const maxListedErrors = 3;
+
+/** The number of a filter's newest jobs that are checked for warnings. */
+const maxCheckedJobs = 500;
+
+/** The number of jobs with durable steps that are loaded in full for that check. */
+const maxLoadedJobs = 50;
+
+/** @param {Record<string, string>} query */
+export const textFilterWarning = (query) =>
+  query["text"] ? "The term text= also matches payloads and labels. To match only errors, use error=." : "";
+
+/**
+ * Returns the warnings that the action would show for each of the jobs.
+ * @param {Verb} verb
+ * @param {Api<"Job">[]} jobs
+ */
+async function warningsFor(verb, jobs) {
+  // A listed job lacks the details of its steps, which determine what its cancellation does.
+  const durable = verb === "cancel" ? jobs.filter((job) => job.steps) : [];
+  const loaded = await Promise.all(
+    durable.slice(0, maxLoadedJobs).map((job) => getIfExists(path("/v1/jobs/{id}", job.id))),
+  );
+  const warnings = jobs.flatMap((job) => jobWarnings(verb, loaded.find((full) => full?.id === job.id) ?? job));
+  const unchecked = durable.length - loaded.length;
+  return [
+    ...countWarnings(warnings),
+    ...(unchecked
+      ? [`${formatCount(unchecked, "more job")} with durable steps may have descendants, which are cancelled too.`]
+      : []),
+  ];
+}
+
+/**
+ * Returns the warnings for an action on the jobs that match a query.
+ * @param {Verb} verb
+ * @param {Record<string, string>} query
+ */
+export async function warningsForMatches(verb, query) {
+  const warnings = [textFilterWarning(query)];
+  if (verb === "cancel" || verb === "delete") {
+    const { jobs, next_cursor } = await get("/v1/jobs", { ...query, brief: true, limit: maxCheckedJobs });
+    warnings.push(...(await warningsFor(verb, jobs)));
+    if (next_cursor) warnings.push(`Only the newest ${formatCount(jobs.length, "job")} were checked for side effects.`);
+  }
+  return warnings.filter(Boolean);
+}
+
+/** @param {string[]} texts */
+const paragraphs = (texts) => texts.map((text) => html`<p>${text}</p>`);
 
 /**
  * Limits a query to the jobs that exist or have finished by now. An action then affects only the jobs that its
@@ -101,7 +155,7 @@ export const formatMatchCount = (m) => (m ? formatNumber(m.matched) + (m.matched
  * @param {Api<"Operation">} op
  * @param {BulkAction} way
  */
-function watchOperation(op, way) {
+export function watchOperation(op, way) {
   const where = { namespace: namespace.value }; // the toast stays if the user selects another one
   const cancel = { ...request("POST", path("/v1/operations/{id}/cancel", op.id)), ...where };
   const stop = () => void mutate(cancel).catch((e) => toastError(e, "Stop"));
@@ -111,6 +165,8 @@ function watchOperation(op, way) {
     progress: 0,
     action: { label: "Stop", run: stop },
   });
+  const rejection = (/** @type {Api<"JobError">} */ { job, message }) =>
+    html`<br /><a href=${link(["jobs", job], {}, where.namespace)}>Job ${job}</a>: ${message}`;
   let hasFinished = false;
   const look = async () => {
     const now = await send({ ...request("GET", path("/v1/operations/{id}", op.id)), ...where }).catch(() => null);
@@ -121,6 +177,7 @@ function watchOperation(op, way) {
     }
     hasFinished = true;
     unsubscribe();
+    refreshAll(); // a slow search would otherwise show the jobs as they were
     const rest = [
       now.state === "cancelled" && "stopped early",
       now.awaiting_turn && `${formatNumber(now.awaiting_turn)} queued by an overlap policy`,
@@ -131,7 +188,7 @@ function watchOperation(op, way) {
     show({
       kind: now.failed || now.error ? "error" : "done",
       text: `${formatCount(now.done, "job")} ${way.done}`,
-      detail: rest.filter(Boolean).join(", "),
+      detail: [rest.filter(Boolean).join(", "), now.errors?.slice(0, maxListedErrors).map(rejection)],
     });
   };
   const unsubscribe = onChanges(() => void look());
@@ -167,7 +224,8 @@ export async function applyToEach(ids, way, requestFor, noun = "job") {
     } catch (err) {
       const { code, message } = /** @type {import("../lib/api.js").Problem} */ (err);
       if (code === "outcome_unknown") unknown++;
-      else wrong.push(code === "precondition_failed" ? `${noun} ${id} has changed since it was listed` : message);
+      else if (code === "precondition_failed") wrong.push(`${noun} ${id} has changed since it was listed`);
+      else wrong.push(message.includes(id) ? message : `${noun} ${id}: ${message}`);
     }
     const text = `${formatNumber(done)} of ${formatCount(ids.length, noun)} ${way.done}`;
     show({ kind: "busy", text, progress: (i + 1) / ids.length });
@@ -176,7 +234,7 @@ export async function applyToEach(ids, way, requestFor, noun = "job") {
   const rest = [
     stopping && `${formatNumber(stopping)} asked to stop.`,
     unknown && `${formatNumber(unknown)} not confirmed by the cluster, and may have been ${way.done}.`,
-    wrong.length && `${formatNumber(wrong.length)} rejected: ${wrong.slice(0, 3).join("; ")}`,
+    wrong.length && `${formatNumber(wrong.length)} rejected: ${wrong.slice(0, maxListedErrors).join("; ")}`,
   ];
   show({
     kind: wrong.length || unknown ? "error" : "done",
@@ -228,7 +286,12 @@ export async function applyToMatching(way, shown, set) {
   const count = async () => {
     const previews = await readFresh(() => Promise.all(filters.map((filter) => previewOperation(way.verb, filter))));
     const parts = previews
-      .map((preview, i) => ({ ...preview, filter: filters[i] ?? "", text: shown[i] || "(no filter)" }))
+      .map((preview, i) => ({
+        ...preview,
+        stored: preview.filter,
+        filter: filters[i] ?? "",
+        text: shown[i] || "(no filter)",
+      }))
       .filter((part) => part.matched || part.matched_is_lower_bound);
     const total = parts.reduce((n, part) => n + part.matched, 0);
     return { parts, total, isExact: !parts.some((part) => part.matched_is_lower_bound) };
@@ -236,9 +299,12 @@ export async function applyToMatching(way, shown, set) {
 
   for (let counted = await count(); counted.parts.length;) {
     const { parts, total, isExact } = counted;
+    const queries = parts.map((part) => Object.fromEntries(new URLSearchParams(part.stored)));
+    const warnings = await Promise.all(queries.map((query) => warningsForMatches(way.verb, query)));
     const text = html`<p>
-      This applies to:${parts.map((p) => html`<br />${formatMatchCount(p)} with <code>${p.text}</code>`)}
-    </p>`;
+        This applies to:${parts.map((p) => html`<br />${formatMatchCount(p)} with <code>${p.text}</code>`)}
+      </p>
+      ${paragraphs([...new Set(warnings.flat())])}`;
     const reason = await confirmBulk(way, formatCount(total, "job") + (isExact ? "" : " or more"), text, set);
     if (reason === null) return false;
 
@@ -292,7 +358,8 @@ export async function applyToListed(way, selected, set) {
   if (!jobs.length) throw new Error(`None of these jobs can be ${way.done} here. ${advice}`);
 
   const text = html`<p>This applies to ${listIds(jobs)}.</p>
-    ${skipped.length > 0 && html`<p>It skips ${listIds(skipped)}. ${advice}</p>`}`;
+    ${skipped.length > 0 && html`<p>It skips ${listIds(skipped)}. ${advice}</p>`}
+    ${paragraphs(await warningsFor(way.verb, jobs))}`;
   const reason = await confirmBulk(way, formatCount(jobs.length, "job"), text, set);
   if (reason === null) return false;
 

@@ -8,11 +8,13 @@ import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { formatCount, now, Time } from "../lib/format.js";
 import { currentReport } from "../lib/health.js";
 import { genericType } from "../lib/job-title.js";
+import { countWarnings } from "../lib/job-warnings.js";
 import { useResource } from "../lib/resource.js";
 import { currentRoute, link, setQuery } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
 import { applyToEach, retry, retryMatching } from "./jobs-bulk.js";
 import { supersededRollouts } from "./rollout-newer.js";
+import { versionWarning } from "./run-retry.js";
 
 const failureKinds = ["failure_rate", "dead_letters", "runs_failing"];
 const outageTerms = ["type", "queue", "error_group", "retrying", "finished_after"];
@@ -110,10 +112,18 @@ export async function retryRuns(query) {
 
     const retryRun = (/** @type {string} */ id) => request("POST", path("/v1/runs/{id}/retry", id));
     const title = `Retry ${formatCount(ids.length, "run")}`;
-    const text = html`This retries the
+    const byVersion = Map.groupBy(
+      failed.filter((r) => ids.includes(String(r.id))),
+      (r) => `${r.workflow} ${r.version}`,
+    );
+    const warnings = await Promise.all(
+      [...byVersion.values()].map(async (same) => Array(same.length).fill(same[0] && (await versionWarning(same[0])))),
+    );
+    const text = html`This retries the${" "}
     ${query["finished_after"] ? "listed runs" : html`runs that have failed since <${Time} at=${since} />`}.${" "}
     ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}
-    ${skipped && html`<p>${skipped}</p>`}`;
+    ${skipped && html`<p>${skipped}</p>`}
+    ${countWarnings(warnings.flat().filter(Boolean), "run").map((warning) => html`<p>${warning}</p>`)}`;
     if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, retryRun, "run");
   } catch (err) {
     toastError(err, "Retry");

@@ -13,7 +13,7 @@ import { isGenerated } from "./run-start.js";
  * Returns a warning if the run's workflow has a newer version, and otherwise "".
  * @param {Api<"Run">} run
  */
-async function versionWarning({ workflow, version }) {
+export async function versionWarning({ workflow, version }) {
   const latest = isGenerated(workflow) ? version : (await get(path("/v1/workflows/{name}", workflow))).version;
   return latest === version
     ? ""
