@@ -88,8 +88,13 @@ export async function every_action_is_a_button_or_a_link({ page, api, visit, ent
       (r) => r.request().method() === action.method && r.url().endsWith(action.path),
     );
     await enter(control);
-    await page.evaluate(() => new Promise(requestAnimationFrame));
-    if (await dialog.isVisible()) await confirm();
+    let isAnswered = false;
+    void response.then(
+      () => (isAnswered = true),
+      () => {},
+    );
+    await until(async () => isAnswered || (await dialog.isVisible())); // a dialog may load its text first
+    if (!isAnswered) await confirm();
     assert.ok((await response).ok(), kind);
     await visit("operations");
   }

@@ -214,3 +214,31 @@ export async function one_job_can_be_left_out_of_all({ page, api, visit, button,
   await page.getByRole("grid").getByRole("checkbox").first().uncheck();
   await expectText("249 jobs selected");
 }
+
+/** @param {Tools} t */
+export async function an_old_run_does_not_link_to_a_recreated_workflow({ api, visit, expectText }) {
+  const workflow = { workflow: "etl", steps: [{ log: "done" }] };
+  await api("PUT", "/v1/workflows/etl", workflow);
+  const { id } = await api("POST", "/v1/workflows/etl/runs", {});
+  await until(async () => (await api("GET", `/v1/runs/${id}`)).finished_at);
+  await api("DELETE", "/v1/workflows/etl");
+  await api("PUT", "/v1/workflows/etl", workflow);
+  await visit(`runs/${id}`);
+  await expectText("etl, version 1 (deleted)");
+}
+
+/** @param {Tools} t */
+export async function the_schedule_editor_points_out_what_prevents_a_save({ page, visit, button, enter, expectText }) {
+  await visit("schedules/new");
+  await page.getByRole("textbox", { name: /^Name/ }).fill("blank");
+  await page.getByLabel(/^Cron/).fill("@yearly");
+  await page.getByRole("textbox", { name: /^Command/ }).fill("  ");
+  await enter(button("Save"));
+  await expectText("Enter a command.");
+
+  await page.getByText("More job options", { exact: true }).click();
+  const metadata = page.getByLabel("metadata", { exact: true });
+  await metadata.fill("{not JSON");
+  await button("Workflow").click();
+  assert.ok(await metadata.isVisible());
+}

@@ -11,7 +11,7 @@ import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { Time, Elapsed } from "../lib/format.js";
-import { Link } from "../lib/link.js";
+import { Link, mayFollow } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
 import { retryRunAction, reviewRollback } from "./run-retry.js";
@@ -78,6 +78,19 @@ function ParentLink({ parent }) {
   return html`<${Link} href=${link(["runs", parent.run], { step })}>run ${parent.run}, ${label}</>`;
 }
 
+/**
+ * A link to the run's version of its workflow, unless the workflow has been deleted. A newer workflow with the same
+ * name has its own version numbers.
+ * @param {{run: Api<"Run">}} props
+ */
+function WorkflowLink({ run }) {
+  const href = link(["workflows", run.workflow], { version: String(run.version) });
+  const { data, error } = useResource(mayFollow(href) ? path("/v1/workflows/{name}", run.workflow) : null);
+  const label = `${run.workflow}, version ${run.version}`;
+  const isDeleted = error?.status === 404 || (data && Date.parse(data.created_at) > Date.parse(run.created_at));
+  return isDeleted ? `${label} (deleted)` : html`<${Link} href=${href}>${label}</>`;
+}
+
 /** @param {{run: Api<"Run">, reload: () => void}} props */
 function RunDetails({ run, reload }) {
   const root = { run: run.id };
@@ -141,11 +154,7 @@ function RunDetails({ run, reload }) {
       <${Card} title="Details" actions=${html`<${WatchTokenAction} subject=${{ run: run.id }} on=${{ workflow: run.workflow }} />`}>
         <${DetailList}
           of=${[
-            !isGenerated(run.workflow) && [
-              "Workflow",
-              html`<${Link} href=${link(["workflows", run.workflow], { version: String(run.version) })}
-                >${run.workflow}, version ${run.version}</>`,
-            ],
+            !isGenerated(run.workflow) && ["Workflow", html`<${WorkflowLink} run=${run} />`],
             ["Duration", html`<${Elapsed} from=${run.started_at} to=${run.finished_at} />`],
             run.deadline && open && ["Times out", html`<${Time} at=${run.deadline} ago />`],
             run.parent_job && ["Parent", html`<${Ancestors} of=${run.parent_job} />`],
