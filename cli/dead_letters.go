@@ -368,10 +368,15 @@ func (a *app) explainOwnedJob(ctx context.Context, ids []job.ID) error {
 }
 
 // explainUnpurgedJob returns an error for the first of the jobs that is still a dead letter. A purge
-// skips a dead letter only if it has dependents. It returns nil if it finds none.
+// skips a dead letter only if it owes a rollback or has dependents. It returns nil if it finds none.
 func (a *app) explainUnpurgedJob(ctx context.Context, ids []job.ID) error {
 	for _, id := range ids {
-		if j, err := a.client.Jobs.Get(ctx, id); err == nil && j.State.DeadLetter() {
+		j, err := a.client.Jobs.Get(ctx, id)
+		if err == nil && j.OwesRollback() {
+			return exit.Failuref("first undo its steps with "+a.command("job rollback %d", id),
+				"cannot delete job %d because it has an unfinished saga", id)
+		}
+		if err == nil && j.State.DeadLetter() {
 			return exit.Failuref("retry the job, or cancel its dependents; "+a.command("job ls --state scheduled")+" lists waiting jobs",
 				"cannot delete job %d because dependent jobs are waiting for it to be retried", id)
 		}
