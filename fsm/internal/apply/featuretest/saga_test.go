@@ -288,6 +288,40 @@ func TestMissingCompensationLeavesSagaUndecided(t *testing.T) {
 	f.undo("charge")
 }
 
+func TestUndecidedSagaNamesEveryStepToCheck(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.begin("charge", expected)
+	f.steps("charge")
+	f.begin("flight")
+	f.begin("hotel")
+	f.fail()
+	f.wantUndecided(`no error left the block; step "charge" has done work, but its compensation is not stored`)
+	f.wantUndecided(`step "flight" was interrupted, and may have done its work; step "hotel" was interrupted`)
+}
+
+func TestUndecidedSagaLimitsItsReasons(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	for _, step := range "abcdefghijkl" {
+		f.begin(string(step))
+	}
+	f.end(job.OutcomeLost, job.Failed)
+	f.wantUndecided("2 more")
+}
+
+// cancelUndecided cancels the job while a step runs, and loses that step.
+func (f stepsFixture) cancelUndecided() {
+	f.compensated("charge")
+	f.begin("ship")
+	f.MustApply(&command.Cancel{Job: f.id})
+	f.end(job.OutcomeLost, job.Pending)
+}
+
+func TestUndecidedSagaReportsItsCancellation(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.cancelUndecided()
+	f.wantUndecided("the job was cancelled")
+}
+
 func TestFailedCompensationStopsEarlierOnes(t *testing.T) {
 	f := newSagaFixture(t, nil)
 	f.compensated("charge", "reserve", "label")

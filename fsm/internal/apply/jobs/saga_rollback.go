@@ -3,6 +3,7 @@ package jobs
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -115,18 +116,27 @@ func (a *DurableStepApplier) needsHandler(j *model.Job, seen int) bool {
 	})
 }
 
-// Doubt returns why an operator must decide on the rollback of j, or "". The children of its steps must have finished.
+// maxListedDoubts limits the length of an undecided saga's error.
+const maxListedDoubts = 10
+
+// Doubt returns why an operator must decide on the rollback of j, or "". It gives a reason for each step that the
+// operator must check, because a rollback leaves their work in place. The children of the steps must have finished.
 func (a *DurableStepApplier) Doubt(j *model.Job) string {
 	sagas, ledger := j.Sagas(), j.SagaLedger()
+	var doubts []string
 	if ledger.Outside {
-		return fact.SagaNotLeft.Text()
+		doubts = append(doubts, fact.SagaNotLeft.Text())
 	}
 	for _, step := range sagas.Steps {
 		if doubt := a.doubtAbout(j, step, ledger.Seen); doubt != "" && sagas.Covers(step.Saga) {
-			return doubt
+			doubts = append(doubts, doubt)
 		}
 	}
-	return ""
+
+	if len(doubts) > maxListedDoubts {
+		return fact.MoreNames.Text(strings.Join(doubts[:maxListedDoubts], "; "), len(doubts)-maxListedDoubts)
+	}
+	return strings.Join(doubts, "; ")
 }
 
 // doubtAbout returns why a rollback could leave the work of a step in place by mistake, or "".
