@@ -19,7 +19,8 @@ export async function a_value_changes_only_when_it_is_edited(t) {
   const { page } = t;
   assert.deepEqual(countInPages(/type="number"/g), {}, "use NumberInput");
   for (const form of (await listForms(t)).forms) {
-    const { scope } = await openForm(t, { ...form, fill: {} });
+    // A checkbox is the first control to be used. The workflow editor has none, and needs a change to enable Save.
+    const { scope } = await openForm(t, form.fill["Definition"] ? form : { ...form, fill: {} });
     for (const box of await scope.locator("[type=checkbox]:visible").all()) await box.check();
     const numbers = await scope.locator("input:is(.number, [type=number]):visible").all();
     for (const field of numbers) await field.fill("5");
