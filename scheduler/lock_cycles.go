@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
-// maxLockCycles limits the result of LockCycles.
+// maxLockCycles limits the results of LockCycles and ContendedLocks.
 const maxLockCycles = 100
 
 // LockCycles returns the sets of jobs that wait for each other's locks. The result is nil on a follower.
@@ -28,17 +28,46 @@ func (s *Scheduler) LockCycles() []model.LockCycle {
 	return sliceutil.First(cycles, maxLockCycles)
 }
 
+// ContendedLocks returns the locks that jobs wait for and whose owners have no attempt, the oldest owners first. The
+// result is nil on a follower.
+func (s *Scheduler) ContendedLocks() (contended []model.ContendedLock) {
+	t := s.loadedTerm()
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	for _, lock := range t.limiters.locks {
+		if t.attempts.byJobID[lock.owner()] == nil && len(lock.waitingGroups()) > 0 {
+			contended = append(contended, model.ContendedLock{Key: lock.key, Holder: lock.owner()})
+		}
+	}
+	slices.SortFunc(contended, func(a, b model.ContendedLock) int {
+		return cmp.Or(cmp.Compare(a.Holder, b.Holder), cmp.Compare(a.Key, b.Key))
+	})
+	return sliceutil.First(contended, maxLockCycles)
+}
+
+// waitingGroups returns the groups that have jobs and that the lock blocks.
+func (l *keyLock) waitingGroups() (groups []*readyGroup) {
+	for _, lane := range l.blockedGroups.lanes {
+		for _, link := range lane.groupLinks {
+			if link.group.jobWindow.Len() > 0 || !link.group.jobWindow.HoldsAllJobs {
+				groups = append(groups, link.group)
+			}
+		}
+	}
+	return groups
+}
+
 // lockWaits returns, for each job that holds a lock, the locks that it or one of its descendants waits for.
 func (li *limiters) lockWaits() map[job.ID][]*keyLock {
 	waits := map[job.ID][]*keyLock{}
 	for _, lock := range li.locks {
-		for _, lane := range lock.blockedGroups.lanes {
-			for _, link := range lane.groupLinks {
-				for _, id := range link.group.constraints.lockHolders {
-					if link.group.jobWindow.Len() > 0 || !link.group.jobWindow.HoldsAllJobs {
-						waits[id] = append(waits[id], lock)
-					}
-				}
+		for _, g := range lock.waitingGroups() {
+			for _, id := range g.constraints.lockHolders {
+				waits[id] = append(waits[id], lock)
 			}
 		}
 	}
@@ -80,11 +109,15 @@ func (li *limiters) findLockCycles() (cycles []model.LockCycle) {
 // explainLock describes a lock that blocks a group, and the cycle that the lock's owner is part of, if any.
 func (ex *waitExplainer) explainLock(lock *keyLock) []WaitReason {
 	name := nameWithoutNamespace(lock.key)
+	until := "until it finishes, sleeps or waits for a signal"
+	if lock.holders[len(lock.holders)-1].hasFinished {
+		until = "until its descendants have finished too"
+	}
 	return append([]WaitReason{{
 		Kind: api.ReasonLockHeld,
 		Job:  lock.owner(),
 		Key:  name,
-		Text: fmt.Sprintf("job %d holds concurrency limit %s until it finishes, sleeps or waits for a signal", lock.owner(), name),
+		Text: fmt.Sprintf("job %d holds concurrency limit %s %s", lock.owner(), name, until),
 	}}, ex.explainLockCycle(lock.owner())...)
 }
 

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -30,6 +31,8 @@ type lockHolder struct {
 	queueAndType      string
 	// isStopping is set once the job's cancellation has been proposed or requested.
 	isStopping bool
+	// hasFinished is set while the job keeps its locks only for a descendant.
+	hasFinished bool
 }
 
 // owner returns the innermost holder. Its ancestors wait for it like any other job.
@@ -78,7 +81,11 @@ func (t *leaderTerm) updateLocks(e *model.Event) {
 	case e.Row != nil:
 		t.readyGroups.loadLocks(e.Row)
 	case !e.State.Waiting() && !e.State.Active():
-		t.readyGroups.setLocks(e.Job, "", nil)
+		if row := t.rowIfKeepsLocks(e.Job); row != nil {
+			t.readyGroups.loadLocks(row)
+		} else {
+			t.readyGroups.setLocks(e.Job, "", nil)
+		}
 	case e.State.Waiting():
 		// The job has changed again, so its row at the time is unknown. Assume that it kept its locks until the
 		// event of that change.
@@ -88,12 +95,26 @@ func (t *leaderTerm) updateLocks(e *model.Event) {
 	}
 }
 
+// rowIfKeepsLocks returns a job that has finished but keeps its locks, or nil. It reads only the jobs that had locks.
+func (t *leaderTerm) rowIfKeepsLocks(id job.ID) *model.Job {
+	att := t.attempts.byJobID[id]
+	if t.limiters.lockHolders[id] == nil && (att == nil || len(att.constraints.lockKeys()) == 0) {
+		return nil
+	}
+	row, err := t.scheduler.machine.Job(context.Background(), id)
+	if err != nil || !row.KeepsKeys() {
+		return nil
+	}
+	return row
+}
+
 // loadLocks makes a job hold the locks that its row lists.
 func (rg *readyGroups) loadLocks(row *model.Job) {
 	if holder := rg.setLocks(row.ID, row.Namespace, row.HeldLocks()); holder != nil {
 		holder.displacementScope = row.DisplacementScope
 		holder.queueAndType = model.QueueAndType(row.Queue, row.Type)
-		holder.isStopping = holder.isStopping || row.Stopping()
+		holder.isStopping = row.Stopping() || row.KeepsKeys() || holder.isStopping && !holder.hasFinished
+		holder.hasFinished = row.KeepsKeys()
 	}
 }
 

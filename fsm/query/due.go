@@ -120,7 +120,7 @@ func (rd *Reader) eachActiveJob(ctx context.Context, f func(*model.Job) error, q
 	return nil
 }
 
-// EachLockHolder calls f for each waiting job that holds locks.
+// EachLockHolder calls f for each waiting or finished job that holds locks.
 func (rd *Reader) EachLockHolder(ctx context.Context, f func(*model.Job)) error {
 	ids, err := rd.ids(ctx, sqlLockHolders)
 	if err != nil {

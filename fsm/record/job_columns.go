@@ -67,12 +67,14 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 		args[21].Value = nil
 	}
 
-	// The column "held_until" also indexes the waiting jobs that hold locks, whose time is usually zero, and
+	// The column "held_until" also indexes the jobs that hold locks outside an attempt, whose time is usually zero, and
 	// with -1 the dead letters that owe a rollback.
 	holdsLocks := j.State.Waiting() && len(j.HeldLocks()) > 0
 	switch {
 	case j.OwesRollback():
 		args[22].Value = int64(-1)
+	case j.KeepsKeys():
+		args[22].Value = int64(0)
 	case holdsLocks || j.HeldUntil != 0 && !j.State.Terminal():
 		args[22].Value = int64(j.HeldUntil)
 	default:

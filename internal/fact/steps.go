@@ -33,6 +33,7 @@ var (
 	CleanupTimedOut      = define("cleanup_timed_out", "timeout")
 	ContinueDenied       = define("continue_denied", "cause")
 	JobCancelled         = define("job_cancelled")
+	KeysReleased         = define("keys_released")
 	NoSignal             = define("no_signal")
 	ParentContinued      = define("parent_continued", "parent")
 	ParentFinished       = define("parent_finished", "parent", "state")

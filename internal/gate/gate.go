@@ -46,6 +46,8 @@ const (
 
 // Cluster version 3.
 const (
+	// KeptKeys lets a finished job keep its locks and its ordering key until its descendants have finished.
+	KeptKeys = 3
 	// ErrorFilter adds the term error to the filter of a bulk operation.
 	ErrorFilter = 3
 	// Sagas adds saga blocks and their rollbacks.

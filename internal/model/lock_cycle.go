@@ -33,3 +33,9 @@ func (c LockCycle) String() string {
 	}
 	return strings.Join(parts, ", and ")
 }
+
+// ContendedLock is a lock that jobs wait for.
+type ContendedLock struct {
+	Key    Key    `json:"key"`
+	Holder job.ID `json:"holder"`
+}

@@ -36,6 +36,7 @@ var stepsCatalog = map[*fact.Code]message{
 	},
 	fact.HistoryTooLarge:     {text: "the results of the job's steps and children would exceed the history_size limit of {mebibytes} MiB; store large results elsewhere, return references, and submit a new job"},
 	fact.JobCancelled:        {text: "the job was cancelled"},
+	fact.KeysReleased:        {text: "the job no longer keeps its locks and its ordering key"},
 	fact.NoSignal:            {text: "no signal was received"},
 	fact.ParentContinued:     {text: "its parent, job {parent}, continued as new"},
 	fact.ParentFinished:      {text: "its parent, job {parent}, finished (state: {state})"},

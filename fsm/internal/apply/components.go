@@ -43,10 +43,13 @@ func New(state State) *Applier {
 	runRules := runs.New(ctx, state.Tables, stores, jobRules)
 	childRules := children.New(ctx, stores, jobRules, runRules)
 	scheduleRules := schedules.New(ctx, state.Tables, stores, jobRules, runRules)
+	keys := children.NewKeyKeeper(ctx, stores, scheduleRules.Trees)
 	agentRules := agents.New(ctx, state.Tables, stores)
 	resourceRules := resources.New(ctx, state.Tables, state.Meta, stores, jobRules, runRules, scheduleRules, agentRules)
 
 	stores.Jobs.Gate = scheduleRules.Turns.GateJob
+	stores.Jobs.KeepKeys = keys.Decide
+	stores.Jobs.Deleted = keys.TrackJob
 	stores.Jobs.Observers = []func(old, next *model.Job){
 		scheduleRules.Ticks.TrackJob,
 		jobRules.Batches.CountJob,
@@ -54,6 +57,7 @@ func New(state State) *Applier {
 		jobRules.Dedup.TrackJob,
 		jobRules.Dependencies.TrackJob,
 		childRules.Children.TrackJob,
+		keys.TrackJob,
 	}
 	stores.Runs.Observers = []func(old, next *model.Run){
 		scheduleRules.Turns.GateRun,
@@ -63,6 +67,7 @@ func New(state State) *Applier {
 		stores.History.RecordRun,
 		stores.Jobs.Results.RecordRun,
 		childRules.Children.TrackRun,
+		keys.TrackRun,
 	}
 
 	a := &Applier{
@@ -74,6 +79,7 @@ func New(state State) *Applier {
 		batches:      jobRules.Batches,
 		Dependencies: jobRules.Dependencies,
 		children:     childRules.Children,
+		keys:         keys,
 		Submissions:  jobRules.Submissions,
 		schedules:    scheduleRules.Schedules,
 		ticks:        scheduleRules.Ticks,

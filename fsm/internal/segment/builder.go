@@ -44,7 +44,7 @@ func RangeStart(id job.ID) job.ID { return id &^ (1<<idRangeBits - 1) }
 
 // IsPackable reports whether a job may be stored in a segment.
 func IsPackable(j *model.Job) bool {
-	return j.State == job.Completed && !j.NotifyingDependents() && !j.CancellingChildren() && !j.AwaitsFailureHandler()
+	return j.State == job.Completed && !j.NotifyingDependents() && !j.CancellingChildren() && !j.AwaitsFailureHandler() && !j.KeepsKeys()
 }
 
 // segmentBuilder collects the jobs of one segment. The zero value is empty.

@@ -14,6 +14,7 @@ import (
 type Components struct {
 	Schedules *Applier
 	Ticks     *TickApplier
+	Trees     *treeReader
 	Turns     *TurnQueue
 
 	Handlers []entry.Handler
@@ -58,6 +59,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 	return &Components{
 		Schedules: schedules,
 		Ticks:     ticks,
+		Trees:     turns.trees,
 		Turns:     turns,
 		Handlers:  slices.Concat(schedules.commands(), ticks.commands()),
 	}

@@ -1,6 +1,8 @@
 package schedules
 
 import (
+	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
@@ -91,19 +93,38 @@ func (t *treeReader) root(id job.ID) treeNode {
 
 // stragglers returns unfinished descendants of root. It starts with the newest, which are cancelled last.
 func (t *treeReader) stragglers(root treeNode) []job.ID {
-	s := stragglerSearch{treeReader: t}
+	s := stragglerSearch{treeReader: t, limit: maxStragglers}
 	s.visitChildren(root)
 	return s.found
 }
 
+// FirstStraggler returns an unfinished descendant of j, or zero.
+func (t *treeReader) FirstStraggler(j *model.Job) job.ID {
+	s := stragglerSearch{treeReader: t, limit: 1}
+	s.visitChildren(jobNode(j))
+	return cmp.Or(s.found...)
+}
+
+// Lineage iterates over the jobs among the given job or run and its ancestors, from the bottom up.
+func (t *treeReader) Lineage(id job.ID) iter.Seq[*model.Job] {
+	return func(yield func(*model.Job) bool) {
+		for n := t.node(id); n.id != 0; n = t.node(n.parent) {
+			if n.job != nil && !yield(n.job) {
+				return
+			}
+		}
+	}
+}
+
 type stragglerSearch struct {
 	*treeReader
+	limit   int
 	found   []job.ID
 	visited int
 }
 
 func (s *stragglerSearch) done() bool {
-	return len(s.found) >= maxStragglers || s.visited >= maxSearchedNodes
+	return len(s.found) >= s.limit || s.visited >= maxSearchedNodes
 }
 
 // visit records id as a straggler if it is in progress, and otherwise searches its descendants. It ignores a node

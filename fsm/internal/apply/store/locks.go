@@ -3,7 +3,9 @@ package store
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -53,7 +55,16 @@ func (a *Jobs) updateLocks(old, next *model.Job) {
 	switch {
 	case old.Spec != next.Spec && !slices.Equal(old.Concurrency, next.Concurrency):
 		a.InitLocks(next, nil)
-	case old.State.Terminal() && !next.State.Terminal():
+	case !old.MayHoldKeys() && !next.State.Terminal():
 		next.SetHeldLocks(nil)
 	}
+}
+
+// ReleaseKeys frees the locks and the ordering key that a finished job has kept.
+func (a *Jobs) ReleaseKeys(old *model.Job) {
+	j := new(*old)
+	j.KeepsKeysFor = 0
+	j.SetHeldLocks(nil)
+	a.Store(old, j)
+	a.Events.EmitJob(job.JobDependenciesChanged, j).Detail = fact.KeysReleased.Text()
 }
