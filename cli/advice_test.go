@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/task"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/simtest"
 )
@@ -56,6 +58,8 @@ func actionCases() []actionCase {
 		{action: job.ActionRetryJobFrom.On(1).With("step", "first step"), setup: failedJob, check: "job show 1", want: `"state":"completed"`},
 		{action: job.ActionRetryJobOnly.On(1).With("step", "first step"), setup: failedJob, check: "job show 1", want: `"state":"completed"`},
 		{action: job.ActionRetryJobRecorded.On(1), setup: failedJob, check: "job show 1", want: `"state":"completed"`},
+		{action: job.ActionRollBackJob.On(1), setup: "job submit saga", check: "job show 1", want: `"rolled_back"`, gone: job.CompensationFailedKind},
+		{action: job.ActionForceDeleteJob.On(1), setup: "job submit saga", check: "job ls", gone: `"type":"saga"`},
 		{action: job.ActionPinJob.On(1).With("version", "v2"), setup: "job submit waits", check: "job show 1", want: `"pinned_version":"v2"`},
 		{action: job.ActionListDeadLetters.Action().With("type", "flaky").With("queue", "default"), setup: failedJob, want: "flaky"},
 		{action: job.ActionRetryDeadLetters.Action().With("filter", "type=flaky&queue=default"), setup: failedJob, check: "job show 1", want: `"state":"completed"`},
@@ -188,6 +192,13 @@ func startActionNode(t *testing.T, c *simtest.Cluster) *actionNode {
 		agent.Handle(a, "waits", func(ctx context.Context, _ *agent.Job[any]) (any, error) { return agent.WaitFor(ctx, "wait", "go") })
 		agent.Handle(a, "remote", func(context.Context, *agent.Job[any]) (int, error) {
 			return 0, agent.MayStillRun(io.EOF, time.Now().Add(time.Hour))
+		})
+		agent.Handle(a, "saga", func(ctx context.Context, _ *agent.Job[any]) (int, error) {
+			return 0, agent.Saga(ctx, "order", func(ctx context.Context) error {
+				refund := agent.Compensate(func(int) task.Child[int] { return task.Definition[int, int]{Type: "flaky"}.With(1) })
+				_, err := agent.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil }, refund)
+				return cmp.Or(err, agent.Permanent(io.EOF))
+			})
 		})
 		agent.Handle(a, "flaky", func(ctx context.Context, _ *agent.Job[any]) (int, error) {
 			return agent.Step(ctx, "first step", func(context.Context) (int, error) {

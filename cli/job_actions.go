@@ -21,7 +21,8 @@ func newJobCancelCmd(a *app) *cobra.Command {
 		Use:   "cancel [ID...]",
 		Short: "Cancel jobs",
 		Long: `Cancel jobs. A waiting job is cancelled immediately, and a running job is asked to stop.
-If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilterHelp,
+If the handler allows cleanup, the job first runs its cleanup steps. A job in a saga block
+finishes its running steps, and then rolls back.` + bulkFilterHelp,
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
 		RunE: withArgs(func(ctx context.Context, args []string) error {
@@ -39,7 +40,7 @@ If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilt
 	}
 
 	cmd.Flags().StringVar(&bulk.Reason, "reason", "", "reason to record on the job")
-	cmd.Flags().BoolVar(&bulk.Force, "force", false, "skip or interrupt the cleanup of the jobs and their descendants")
+	cmd.Flags().BoolVar(&bulk.Force, "force", false, "skip or interrupt the cleanup and rollback of the jobs and their descendants, and free their keys")
 	return a.allowFilter(cmd, &bulk, "cancelled")
 }
 
@@ -189,6 +190,14 @@ func (a *app) applyToJobs(ctx context.Context, groups [][]job.ID, action jobActi
 func oneByOne(ids []job.ID) [][]job.ID { return slices.Collect(slices.Chunk(ids, 1)) }
 
 func newJobDeleteCmd(a *app) *cobra.Command {
+	var force bool
+	remove := func(jobs *client.JobsService, ctx context.Context, id job.ID) error {
+		if force {
+			return jobs.ForceDelete(ctx, id)
+		}
+		return jobs.Delete(ctx, id)
+	}
+
 	cmd := &cobra.Command{
 		Use:     "delete [ID...]",
 		Aliases: []string{"rm"},
@@ -196,7 +205,10 @@ func newJobDeleteCmd(a *app) *cobra.Command {
 		Long:    "Permanently delete finished jobs and their logs, before their retention period ends." + bulkFilterHelp,
 		Example: `  orrery job delete 42 43
   orrery job delete --filter "state=cancelled&created_before=30d"`,
-		RunE: deleteEachByID(a, "job", (*client.JobsService).Delete),
+		RunE: deleteEachByID(a, "job", remove),
 	}
-	return a.allowFilter(cmd, &client.Bulk{Action: job.BulkDelete}, "permanently deleted")
+	cmd.Flags().BoolVar(&force, "force", false, "also delete jobs that owe the rollback of a saga")
+	a.allowFilter(cmd, &client.Bulk{Action: job.BulkDelete}, "permanently deleted")
+	cmd.MarkFlagsMutuallyExclusive("force", "filter")
+	return cmd
 }

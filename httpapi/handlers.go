@@ -43,7 +43,7 @@ import (
 func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	b := a.backend
 
-	jobs := &jobapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
+	jobs := &jobapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, Definitions: cfg.WorkflowDefinitions, DiskLow: cfg.DiskLow}
 	submissions := &submitapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
 	output := &outputapi.Handler{Backend: b, Hub: cfg.Hub}
 	watch := &watchapi.Handler{Backend: b, Output: output, Definitions: cfg.WorkflowDefinitions, FileTokens: cfg.Tokens}

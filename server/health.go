@@ -50,6 +50,7 @@ func (s *Server) nodeStatus() health.NodeStatus {
 		Handlers:          s.scheduler.HandlerStatuses(),
 		ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
 		LockCycles:        s.scheduler.LockCycles(),
+		ContendedLocks:    s.scheduler.ContendedLocks(),
 	}
 
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()

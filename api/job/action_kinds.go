@@ -19,6 +19,8 @@ const (
 	ActionRetryJobFrom     ActionKind = "retry_job_from"
 	ActionRetryJobOnly     ActionKind = "retry_job_only"
 	ActionRetryJobRecorded ActionKind = "retry_job_recorded"
+	ActionRollBackJob      ActionKind = "roll_back_job"
+	ActionForceDeleteJob   ActionKind = "force_delete_job"
 	ActionPinJob           ActionKind = "pin_job"
 	ActionListDeadLetters  ActionKind = "list_dead_letters"
 	ActionRetryDeadLetters ActionKind = "retry_dead_letters"
@@ -111,6 +113,8 @@ var actionForms = map[ActionKind]actionForm{
 	ActionRetryJobFrom:     {request: "POST /v1/jobs/<ID>/retry", body: `{"from":"<STEP>"}`, command: "job retry", operands: "<ID>", flags: "--from <STEP>"},
 	ActionRetryJobOnly:     {request: "POST /v1/jobs/<ID>/retry", body: `{"only":"<STEP>"}`, command: "job retry", operands: "<ID>", flags: "--only <STEP>"},
 	ActionRetryJobRecorded: {request: "POST /v1/jobs/<ID>/retry", body: `{"use_recorded":true}`, command: "job retry", operands: "<ID>", flags: "--use-recorded"},
+	ActionRollBackJob:      {request: "POST /v1/jobs/<ID>/rollback", command: "job rollback", operands: "<ID>"},
+	ActionForceDeleteJob:   {request: "DELETE /v1/jobs/<ID>?force=true", command: "job rm", operands: "<ID>", flags: "--force"},
 	ActionPinJob:           {request: "PATCH /v1/jobs/<ID>", body: `{"pinned_version":"<VERSION>"}`, command: "job set", operands: "<ID>", flags: "--pinned-version <VERSION>"},
 	ActionListDeadLetters:  {request: "GET /v1/dead-letters", command: "dead ls", filters: []string{"type", "queue"}},
 	ActionRetryDeadLetters: {request: "POST /v1/dead-letters/retry", body: `{"filter":"<FILTER>"}`, command: "dead retry", flags: "--filter <FILTER>"},

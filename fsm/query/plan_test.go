@@ -72,6 +72,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "lock holders", SQL: sqlLockHolders},
 		{Name: "oldest running jobs", SQL: sqlOldestRunningJobs},
 		{Name: "held jobs", SQL: sqlHeldJobs},
+		{Name: "owed rollbacks", SQL: sqlOwedRollbacks},
 		{Name: "leased jobs", SQL: sqlLeasedJobs},
 		{Name: "finished work", SQL: sqlFinishedWork},
 		{Name: "open dependencies", SQL: sqlOpenDependencies},

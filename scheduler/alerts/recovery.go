@@ -137,6 +137,10 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.agentsEndReason(p)
 	case api.ConditionJobsDeadlocked:
 		return "no jobs are waiting for each other's concurrency limits"
+	case api.ConditionLockStalled:
+		return "no jobs are waiting for a stalled lock"
+	case api.ConditionSagaUndecided, api.ConditionCompensationFailed:
+		return "the jobs were retried, rolled back or deleted"
 	case api.ConditionAgentIDInUse:
 		return "no process is waiting for an agent ID"
 	case api.ConditionAgentsOldCA:

@@ -71,6 +71,8 @@ type Checker struct {
 	costByNamespace  map[string]time.Duration // how long the latest checks took
 	// releasable is nil until the current check of the namespaces has read the jobs.
 	releasable *[]query.ReleasableJobs
+	// owedRollbacks is cached in the same way.
+	owedRollbacks *[]query.OwedRollbacks
 }
 
 // New returns a Checker. Its reports have the status unknown unless Run is running.

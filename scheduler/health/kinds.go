@@ -37,6 +37,8 @@ var subjectsByKind = map[string][]string{
 	api.ConditionTriggerFailed:       {"workflow"},
 	api.ConditionJobsHeld:            {"queue", "type"},
 	api.ConditionJobsAwaitingLease:   {"queue", "type"},
+	api.ConditionSagaUndecided:       {"queue", "type"},
+	api.ConditionCompensationFailed:  {"queue", "type"},
 	api.ConditionScheduleFailing:     allSubjects,
 	api.ConditionScheduleMissed:      allSubjects,
 	api.ConditionScheduleOverrunning: allSubjects,

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// checkLockCycles reports the jobs that wait for each other's concurrency limits.
-func (c *Checker) checkLockCycles(_ context.Context, n *namespace) error {
+// checkLockCycles reports the jobs that wait for each other's concurrency limits, and the locks that have stalled.
+func (c *Checker) checkLockCycles(ctx context.Context, n *namespace) error {
 	leader := c.currentCluster().leaderStatus
 	if leader == nil {
 		return errors.New("the leader's status is unknown")
@@ -28,10 +28,11 @@ func (c *Checker) checkLockCycles(_ context.Context, n *namespace) error {
 		found.Count += int64(len(cycle))
 	}
 
+	err := c.checkIdleLocks(ctx, n, leader, &found)
 	if found.Count > 0 {
 		setFix(&found, "Cancel one of them, as with %s, and retry it afterward. To avoid a cycle, give the parent every key that its children need.",
 			n.command(job.ActionCancelJob.On(found.Job)))
 		n.add(found)
 	}
-	return nil
+	return err
 }

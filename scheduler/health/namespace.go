@@ -37,7 +37,7 @@ var namespaceChecks = []struct {
 	},
 	{[]string{api.ConditionTriggerFailed}, (*Checker).checkTriggers},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
-	{[]string{api.ConditionJobsDeadlocked}, (*Checker).checkLockCycles},
+	{[]string{api.ConditionJobsDeadlocked, api.ConditionLockStalled}, (*Checker).checkLockCycles},
 	{[]string{api.ConditionHandlerNotReady}, (*Checker).checkHandlers},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{
@@ -49,6 +49,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionScheduleHung, api.ConditionScheduleBlocked}, (*Checker).checkOpenWork},
 	{[]string{api.ConditionJobsHung}, (*Checker).checkHungJobs},
 	{[]string{api.ConditionJobsHeld, api.ConditionJobsAwaitingLease}, (*Checker).checkReleasableJobs},
+	{[]string{api.ConditionSagaUndecided, api.ConditionCompensationFailed}, (*Checker).checkOwedRollbacks},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
 	{[]string{api.ConditionDefinitionUnsafe}, (*Checker).checkDefinitions},
 }
@@ -116,6 +117,7 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 
 	costs := make(map[string]time.Duration, len(namespaces))
 	c.releasable = nil
+	c.owedRollbacks = nil
 	for _, n := range namespaces {
 		start := time.Now()
 		c.checkNamespace(ctx, n)

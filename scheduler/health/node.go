@@ -69,6 +69,8 @@ type NodeStatus struct {
 	ContestedAgentIDs map[model.Key]job.Time `json:"contested_agent_ids,omitempty"`
 	// LockCycles lists the jobs that wait for each other's locks. Only the leader sets it.
 	LockCycles []model.LockCycle `json:"lock_cycles,omitempty"`
+	// ContendedLocks lists the locks that jobs wait for while their holders are between attempts. Only the leader sets it.
+	ContendedLocks []model.ContendedLock `json:"contended_locks,omitempty"`
 	// Channels is set by the Checker, and only on the leader.
 	Channels *channelReport `json:"channels,omitempty"`
 }

@@ -34,7 +34,9 @@ func Page(c *api.Condition) string {
 	case api.ConditionRunsFailing:
 		filter := "state=failed,timed_out" + term("workflow", c.Workflow) + term("finished_after", incidentStart(c).String())
 		return incidentPage(c, "runs", filter)
-	case api.ConditionJobsDeadlocked:
+	case api.ConditionSagaUndecided, api.ConditionCompensationFailed:
+		return listPage(c, "jobs", "state=failed"+jobTerms+term("error_kind", c.Kind))
+	case api.ConditionJobsDeadlocked, api.ConditionLockStalled:
 		return itemPage(c, "jobs", c.Job.String())
 	case api.ConditionApprovalsPending:
 		if c.Run == 0 {

@@ -98,7 +98,7 @@ func TestEveryNamespaceKindHasPageAndSummary(t *testing.T) {
 		_, ok := summaryTexts[kind]
 		neverMerged := slices.Contains([]string{
 			api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionAgentIDInUse, api.ConditionJobsDeadlocked,
-			api.ConditionDefinitionUnsafe,
+			api.ConditionDefinitionUnsafe, api.ConditionLockStalled,
 		}, kind)
 		if !ok && !neverMerged || Page(&api.Condition{Kind: kind}) == "/#/cluster" {
 			t.Errorf("%s lacks a page or a summary", kind)

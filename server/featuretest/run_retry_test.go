@@ -208,13 +208,13 @@ func TestJobRetryDoesNotSuggestResumingRolledBackRun(t *testing.T) {
 
 func TestJobRetryDoesNotRestartChildRun(t *testing.T) {
 	withFleet(t, "", func(t *testing.T, f *fleet) {
-		startOrderAgent(f)
+		s := startOrderAgent(f)
 		f.define("resumable", "steps: [{job: order, with: pay}, {job: order, with: nothing}]")
 		id := succeeds(f.Submit(t.Context(), api.Submission{Type: "order", Payload: job.JSON(`"resumable"`)}))(t).ID
 		succeeds(f.Wait(t.Context(), id))(t)
-		_, err := f.Jobs.Retry(t.Context(), id)
-		if e, _ := errors.AsType[*client.Error](err); e == nil || !strings.Contains(e.Hint, "run retry") {
-			t.Errorf("the retry returned %#v, want a refusal that suggests resuming the run", e)
+		succeeds(f.Jobs.Retry(t.Context(), id))(t)
+		if j := succeeds(f.Wait(t.Context(), id))(t); j.State != job.Failed || s.charges.Load() != 1 {
+			t.Errorf("the job is %s after %d charges, want a second failure and one charge", j.State, s.charges.Load())
 		}
 	})
 }

@@ -39,7 +39,9 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 			OperationID: "deleteJob",
 			Permission:  access.Operate,
 			Summary:     "Delete a finished job",
-			Description: "Also deletes the job's attempts, log and idempotency key.",
+			Description: "Also deletes the job's attempts, log and idempotency key. " +
+				"Returns 409 (rollback_owed), with the steps that are not undone, if the job's saga is undecided or its rollback has stopped.",
+			Params:      []rest.Param{{Name: "force", Kind: "boolean", Doc: "Delete the job even if it owes a rollback."}},
 			Revision:    h.revision,
 			Returns:     "The job was deleted.",
 			CurlExample: `-X DELETE $ORRERY/v1/jobs/42`,
@@ -138,7 +140,10 @@ func checkRevision(x *rest.Exchange, j *model.Job) error {
 func (h *Handler) deleteJob(x *rest.Exchange) error {
 	// Check the job's namespace here, because the Delete command ignores namespaces.
 	j, rejection := h.FindJob(x, x.ID)
-	cmd := &command.Delete{Jobs: []job.ID{x.ID}}
+	cmd := &command.Delete{Jobs: []job.ID{x.ID}, Force: x.Query.Boolean("force", false)}
+	if err := x.Query.Err(); err != nil {
+		return err
+	}
 	if rejection == nil && x.Precondition.ExpectedRev != 0 {
 		// The command has no revision, but skips a job that finishes again after this check.
 		cmd.FinishedBy = max(j.FinishedAt, 1)
@@ -159,6 +164,14 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 	}
 	if err := checkRevision(x, j); err != nil {
 		return err
+	}
+	if j.OwesRollback() && !cmd.Force {
+		return wording.Error(fact.RollbackOwed.Reject(j.ID, fact.Names(j.Sagas().Owed())))
+	}
+	if j.KeepsKeys() {
+		return job.Errorf(job.Conflict, "job_keeps_keys",
+			"cannot delete job %d because it keeps its keys until its descendant %d has finished", x.ID, j.KeepsKeysFor).
+			WithHint("try again later, or free the keys with %s", job.ActionForceCancelJob.On(x.ID))
 	}
 	if j.State.Terminal() {
 		return job.Errorf(job.Conflict, "job_has_dependents",

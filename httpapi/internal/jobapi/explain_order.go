@@ -41,6 +41,11 @@ func (h *Handler) explainOrder(ctx context.Context, viewer access.Principal, e *
 		front.ID, j.OrderingKey, front.StateLabel(), ahead)
 	subject := job.Subject{Kind: job.KindJob, ID: front.ID}
 	e.Reasons = append(e.Reasons, reason.About(subject))
+	if front.KeepsKeys() {
+		e.addReason(api.ReasonOrdered, "job %d keeps the key until its descendant %d has finished", front.ID, front.KeepsKeysFor)
+		e.addNextStep("%s lets the next job with the key start now", job.ActionForceCancelJob.On(front.ID))
+		return
+	}
 	if front.Error != nil && front.Failures > 0 {
 		summary := textutil.TruncateRunes(textutil.SingleLine(wording.Job(front).Error.Summary()), maxQuotedErrorRunes)
 		failing := api.Reasonf(api.ReasonOrdered, "job %d has failed %d of its %d attempts; the last error was: %s",

@@ -49,13 +49,15 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
 	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
 	origin, step := h.originOfFailure(ctx, root)
-	hasDiverged := origin.Error != nil && origin.Error.Kind == job.DivergedKind
+	hasDiverged := origin.OwnError() != nil && origin.OwnError().Kind == job.DivergedKind
 
 	switch {
 	case hasDiverged && !isRefused:
 		if h.checkVisible(ctx, viewer, e, origin.ID) {
 			e.explainDivergence(origin, step)
 		}
+	case isRefused && refusal.Run != 0 && h.resumableRun(ctx, viewer, refusal.Run) != nil:
+		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job and its failed workflow runs, and keeps the steps that completed")
 	case isRefused:
 		if h.checkVisible(ctx, viewer, e, refusal.Job) {
 			e.explainRefusal(refusal)
@@ -64,7 +66,7 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 		e.addReason(api.ReasonNotRetryable, "a retry cannot be planned: %s", err)
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
-		failedOutsideStep := origin.Error != nil && step == nil
+		failedOutsideStep := origin.Error != nil && step == nil && !origin.InSaga()
 		if failedOutsideStep && origin.Steps.FinishedCount() > 0 && mayView(viewer, origin) {
 			e.addNextStep("if a recorded outcome causes the error, %s runs that step again", job.ActionRetryJobFrom.On(origin.ID))
 		}
@@ -76,12 +78,13 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 // originOfFailure returns the job in which the failure of j began. If j failed because of a child, it
 // descends to that child, and so on. It also returns the recorded step that the origin's error names, or nil.
 func (h *Handler) originOfFailure(ctx context.Context, j *model.Job) (*model.Job, *job.Step) {
-	if j.Error == nil || j.Error.Step == "" {
+	cause := j.OwnError()
+	if cause == nil || cause.Step == "" {
 		return j, nil
 	}
 
-	step, _ := h.Machine.Query().JobStep(ctx, j, j.Error.Step) // on error, the advice is less specific
-	if step != nil && step.Children != nil && j.Error.Kind != job.DivergedKind {
+	step, _ := h.Machine.Query().JobStep(ctx, j, cause.Step) // on error, the advice is less specific
+	if step != nil && step.Children != nil && cause.Kind != job.DivergedKind {
 		if child, err := h.Machine.Job(ctx, step.Children.Child); err == nil && child.State.DeadLetter() {
 			return h.originOfFailure(ctx, child)
 		}
@@ -102,7 +105,7 @@ func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
 	if step == nil && j.Steps != nil && len(model.AwaitedSteps(j.Steps)) > 0 {
 		e.addReason(api.ReasonNotRetryable,
 			"the handler of job %d reaches the new step %q before the wait at which it was suspended, so a plain retry helps only after you restore the code",
-			j.ID, j.Error.Step)
+			j.ID, j.OwnError().Step)
 		advice := api.RetryAdvice{Job: j.ID}
 		advice.UseRecorded = true
 		e.advise(advice, "runs the new step; if that step was only renamed, its work is repeated")
@@ -111,11 +114,11 @@ func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
 
 	e.addReason(api.ReasonNotRetryable,
 		"the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler",
-		j.ID, j.Error.Step)
+		j.ID, j.OwnError().Step)
 
 	// A retry with the recorded input is possible only if the step has recorded one.
 	if step == nil || step.Digest == "" {
-		e.adviseRetryFrom(j.ID, j.Error.Step)
+		e.adviseRetryFrom(j.ID, j.OwnError().Step)
 		return
 	}
 
@@ -127,6 +130,10 @@ func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
 
 func (e *Explainer) explainRefusal(refusal *retryplan.Refusal) {
 	e.addReason(api.ReasonNotRetryable, "%s", refusal.Err.Message)
+	if refusal.Step == "" {
+		e.addNextStep("%s undoes the saga's work", job.ActionRollBackJob.On(refusal.Job))
+		return
+	}
 	if refusal.Run != 0 {
 		e.addNextStep("%s explains the run; after you retry the run, a plain retry of the job keeps the run's steps",
 			job.ActionExplainRun.On(refusal.Run))

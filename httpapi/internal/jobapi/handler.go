@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/health"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
@@ -27,8 +28,9 @@ type Scheduler interface {
 // Handler serves the routes that read, explain and control existing jobs.
 type Handler struct {
 	*backend.Backend
-	Admitter  *admission.Admitter
-	Scheduler Scheduler
+	Admitter    *admission.Admitter
+	Scheduler   Scheduler
+	Definitions *runs.DefinitionCache
 	// DiskLow reports whether disk space is low. It may be nil.
 	DiskLow func() bool
 

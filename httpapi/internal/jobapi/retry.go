@@ -26,6 +26,7 @@ func (h *Handler) retryRoutes() []rest.Route {
 			Description: "Runs a finished job again, or starts the next attempt of a job that is in backoff. " +
 				"A job that has exhausted its attempts gets its full number of attempts again. " +
 				"A plain retry repeats no completed durable step, and returns 409 (retry_needs_step) if it cannot help. " +
+				"It first retries the job's failed child runs, if you have the operate permission for them. " +
 				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
 				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them.",
 			Revision:     h.revision,
@@ -76,6 +77,11 @@ func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]
 		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from or only")
 	}
 
+	if !namesStep {
+		if err := h.resumeChildRuns(x); err != nil {
+			return nil, err
+		}
+	}
 	return backend.Change(h.Backend, x, cmd, h.getJob)
 }
 

@@ -21,6 +21,11 @@ func (s *JobsService) Delete(ctx context.Context, id job.ID) error {
 	return s.client.do(ctx, del(jobPath(id)), nil)
 }
 
+// ForceDelete is like Delete, but also deletes a job that owes a rollback. Its compensations then never run.
+func (s *JobsService) ForceDelete(ctx context.Context, id job.ID) error {
+	return s.client.do(ctx, del(jobPath(id)).with(params{"force": true}), nil)
+}
+
 // Bulk describes a bulk operation, which applies one action to all jobs that match a filter.
 type Bulk struct {
 	Action job.BulkAction

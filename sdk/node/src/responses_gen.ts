@@ -17,7 +17,7 @@ export interface components {
              * @description What to do. Later versions may add kinds.
              * @enum {string}
              */
-            kind: "approve_request" | "approve_step" | "cancel_job" | "change_setting" | "close_batch" | "create_namespace" | "declare_limit" | "delete_agent" | "delete_alert" | "delete_schedule" | "explain_job" | "explain_run" | "force_cancel_job" | "force_retry_run" | "force_retry_run_from" | "label_agent" | "list_agents" | "list_alerts" | "list_batches" | "list_channels" | "list_dead_letters" | "list_deliveries" | "list_jobs" | "list_limits" | "list_operations" | "list_queues" | "list_retrying_jobs" | "list_runs" | "list_schedules" | "list_ticks" | "list_types" | "list_workflows" | "pause_type" | "pin_job" | "promote_job" | "release_job" | "restart_agent" | "resume_cluster" | "resume_job" | "resume_limit" | "resume_queue" | "resume_run" | "resume_type" | "retry_dead_letters" | "retry_job" | "retry_job_from" | "retry_job_only" | "retry_job_recorded" | "retry_run" | "retry_run_from" | "run_schedule" | "set_concurrency" | "set_rate" | "set_twin" | "set_weight" | "show_channel" | "show_cluster" | "show_job" | "show_quotas" | "show_run" | "show_schedule" | "shut_down_agent" | "signal_job" | "signal_run" | "terminate_run" | "test_channel" | "uncordon_agent" | "wait_for_job" | "watch_rollout";
+            kind: "approve_request" | "approve_step" | "cancel_job" | "change_setting" | "close_batch" | "create_namespace" | "declare_limit" | "delete_agent" | "delete_alert" | "delete_schedule" | "explain_job" | "explain_run" | "force_cancel_job" | "force_delete_job" | "force_retry_run" | "force_retry_run_from" | "label_agent" | "list_agents" | "list_alerts" | "list_batches" | "list_channels" | "list_dead_letters" | "list_deliveries" | "list_jobs" | "list_limits" | "list_operations" | "list_queues" | "list_retrying_jobs" | "list_runs" | "list_schedules" | "list_ticks" | "list_types" | "list_workflows" | "pause_type" | "pin_job" | "promote_job" | "release_job" | "restart_agent" | "resume_cluster" | "resume_job" | "resume_limit" | "resume_queue" | "resume_run" | "resume_type" | "retry_dead_letters" | "retry_job" | "retry_job_from" | "retry_job_only" | "retry_job_recorded" | "retry_run" | "retry_run_from" | "roll_back_job" | "run_schedule" | "set_concurrency" | "set_rate" | "set_twin" | "set_weight" | "show_channel" | "show_cluster" | "show_job" | "show_quotas" | "show_run" | "show_schedule" | "shut_down_agent" | "signal_job" | "signal_run" | "terminate_run" | "test_channel" | "uncordon_agent" | "wait_for_job" | "watch_rollout";
             /** @description The method of the HTTP request that performs the action. */
             method: string;
             /** @description The namespace to act in. If omitted, it is that of the request that returned the action. */
@@ -1047,9 +1047,14 @@ export interface components {
             initiators?: string[];
             /**
              * Format: int64
-             * @description The unfinished job that directly precedes this one under their ordering key. While it is set, the job stays scheduled.
+             * @description The job that directly precedes this one under their ordering key. While it is set, the job stays scheduled.
              */
             jobAhead?: number;
+            /**
+             * Format: int64
+             * @description An unfinished descendant of this finished job. While it is set, the job keeps its locks and its ordering key.
+             */
+            keepsKeysFor?: number;
             /**
              * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
@@ -1862,9 +1867,15 @@ export interface components {
             rollback?: string;
             /** @description Why the target could not be restored. */
             rollbackError?: components["schemas"]["RunError"];
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The job that restores the target, if its rollback is a single job.
+             */
             rollbackJob?: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The child run that restores the target, if its rollback is not a single job.
+             */
             rollbackRun?: number;
             /**
              * Format: int64
@@ -1880,7 +1891,7 @@ export interface components {
             /** @description The targets, in their planned order. The list is empty until the step starts. */
             targets: components["schemas"]["RolloutTarget"][];
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long the step, or its rollback, waits for an offline agent whose work has started.
              * @example 1h30m
              */
             unreachableAfter?: string;

@@ -73,6 +73,8 @@ export const offers = {
   retry_job_from: withControl(job, "Retry from step"),
   retry_job_only: withControl(job, "Retry from step"),
   retry_job_recorded: withControl(job, "Retry with recorded input"),
+  roll_back_job: withControl(job, "Roll back"),
+  force_delete_job: withControl(job, "Delete"),
   pin_job: withControl(job, "Change version"),
   list_dead_letters: deadLetters,
   retry_dead_letters: (_, args) => deadLetters("", Object.fromEntries(new URLSearchParams(args["filter"]))),

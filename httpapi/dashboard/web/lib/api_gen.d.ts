@@ -15,7 +15,7 @@ export interface components {
              * @description What to do. Later versions may add kinds.
              * @enum {string}
              */
-            kind: "approve_request" | "approve_step" | "cancel_job" | "change_setting" | "close_batch" | "create_namespace" | "declare_limit" | "delete_agent" | "delete_alert" | "delete_schedule" | "explain_job" | "explain_run" | "force_cancel_job" | "force_retry_run" | "force_retry_run_from" | "label_agent" | "list_agents" | "list_alerts" | "list_batches" | "list_channels" | "list_dead_letters" | "list_deliveries" | "list_jobs" | "list_limits" | "list_operations" | "list_queues" | "list_retrying_jobs" | "list_runs" | "list_schedules" | "list_ticks" | "list_types" | "list_workflows" | "pause_type" | "pin_job" | "promote_job" | "release_job" | "restart_agent" | "resume_cluster" | "resume_job" | "resume_limit" | "resume_queue" | "resume_run" | "resume_type" | "retry_dead_letters" | "retry_job" | "retry_job_from" | "retry_job_only" | "retry_job_recorded" | "retry_run" | "retry_run_from" | "run_schedule" | "set_concurrency" | "set_rate" | "set_twin" | "set_weight" | "show_channel" | "show_cluster" | "show_job" | "show_quotas" | "show_run" | "show_schedule" | "shut_down_agent" | "signal_job" | "signal_run" | "terminate_run" | "test_channel" | "uncordon_agent" | "wait_for_job" | "watch_rollout";
+            kind: "approve_request" | "approve_step" | "cancel_job" | "change_setting" | "close_batch" | "create_namespace" | "declare_limit" | "delete_agent" | "delete_alert" | "delete_schedule" | "explain_job" | "explain_run" | "force_cancel_job" | "force_delete_job" | "force_retry_run" | "force_retry_run_from" | "label_agent" | "list_agents" | "list_alerts" | "list_batches" | "list_channels" | "list_dead_letters" | "list_deliveries" | "list_jobs" | "list_limits" | "list_operations" | "list_queues" | "list_retrying_jobs" | "list_runs" | "list_schedules" | "list_ticks" | "list_types" | "list_workflows" | "pause_type" | "pin_job" | "promote_job" | "release_job" | "restart_agent" | "resume_cluster" | "resume_job" | "resume_limit" | "resume_queue" | "resume_run" | "resume_type" | "retry_dead_letters" | "retry_job" | "retry_job_from" | "retry_job_only" | "retry_job_recorded" | "retry_run" | "retry_run_from" | "roll_back_job" | "run_schedule" | "set_concurrency" | "set_rate" | "set_twin" | "set_weight" | "show_channel" | "show_cluster" | "show_job" | "show_quotas" | "show_run" | "show_schedule" | "shut_down_agent" | "signal_job" | "signal_run" | "terminate_run" | "test_channel" | "uncordon_agent" | "wait_for_job" | "watch_rollout";
             /** @description The method of the HTTP request that performs the action. */
             method: string;
             /** @description The namespace to act in. If omitted, it is that of the request that returned the action. */
@@ -1588,6 +1588,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             last_failed_at?: string;
+            /** @description The key of the affected limit. */
             limit?: string;
             /**
              * Format: int64
@@ -2600,9 +2601,14 @@ export interface components {
             initiators?: string[];
             /**
              * Format: int64
-             * @description The unfinished job that directly precedes this one under their ordering key. While it is set, the job stays scheduled.
+             * @description The job that directly precedes this one under their ordering key. While it is set, the job stays scheduled.
              */
             job_ahead?: number;
+            /**
+             * Format: int64
+             * @description An unfinished descendant of this finished job. While it is set, the job keeps its locks and its ordering key.
+             */
+            keeps_keys_for?: number;
             /**
              * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
@@ -4505,9 +4511,15 @@ export interface components {
             rollback?: string;
             /** @description Why the target could not be restored. */
             rollback_error?: components["schemas"]["RunError"];
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The job that restores the target, if its rollback is a single job.
+             */
             rollback_job?: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The child run that restores the target, if its rollback is not a single job.
+             */
             rollback_run?: number;
             /**
              * Format: int64
@@ -4523,7 +4535,7 @@ export interface components {
             /** @description The targets, in their planned order. The list is empty until the step starts. */
             targets: components["schemas"]["RolloutTarget"][];
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long the step, or its rollback, waits for an offline agent whose work has started.
              * @example 1h30m
              */
             unreachable_after?: string;
@@ -7618,7 +7630,7 @@ export interface Routes {
         response: Api<"BatchResult">;
     };
     "DELETE /v1/jobs/{id}": {
-        query: "namespace";
+        query: "force" | "namespace";
         body: never;
         response: null;
     };

@@ -15,7 +15,7 @@ class Action(Record):
     """The request's JSON text, if it has a body."""
     command: list[str]
     """The arguments of the equivalent orrery command, without the namespace."""
-    kind: Literal["approve_request", "approve_step", "cancel_job", "change_setting", "close_batch", "create_namespace", "declare_limit", "delete_agent", "delete_alert", "delete_schedule", "explain_job", "explain_run", "force_cancel_job", "force_retry_run", "force_retry_run_from", "label_agent", "list_agents", "list_alerts", "list_batches", "list_channels", "list_dead_letters", "list_deliveries", "list_jobs", "list_limits", "list_operations", "list_queues", "list_retrying_jobs", "list_runs", "list_schedules", "list_ticks", "list_types", "list_workflows", "pause_type", "pin_job", "promote_job", "release_job", "restart_agent", "resume_cluster", "resume_job", "resume_limit", "resume_queue", "resume_run", "resume_type", "retry_dead_letters", "retry_job", "retry_job_from", "retry_job_only", "retry_job_recorded", "retry_run", "retry_run_from", "run_schedule", "set_concurrency", "set_rate", "set_twin", "set_weight", "show_channel", "show_cluster", "show_job", "show_quotas", "show_run", "show_schedule", "shut_down_agent", "signal_job", "signal_run", "terminate_run", "test_channel", "uncordon_agent", "wait_for_job", "watch_rollout"]
+    kind: Literal["approve_request", "approve_step", "cancel_job", "change_setting", "close_batch", "create_namespace", "declare_limit", "delete_agent", "delete_alert", "delete_schedule", "explain_job", "explain_run", "force_cancel_job", "force_delete_job", "force_retry_run", "force_retry_run_from", "label_agent", "list_agents", "list_alerts", "list_batches", "list_channels", "list_dead_letters", "list_deliveries", "list_jobs", "list_limits", "list_operations", "list_queues", "list_retrying_jobs", "list_runs", "list_schedules", "list_ticks", "list_types", "list_workflows", "pause_type", "pin_job", "promote_job", "release_job", "restart_agent", "resume_cluster", "resume_job", "resume_limit", "resume_queue", "resume_run", "resume_type", "retry_dead_letters", "retry_job", "retry_job_from", "retry_job_only", "retry_job_recorded", "retry_run", "retry_run_from", "roll_back_job", "run_schedule", "set_concurrency", "set_rate", "set_twin", "set_weight", "show_channel", "show_cluster", "show_job", "show_quotas", "show_run", "show_schedule", "shut_down_agent", "signal_job", "signal_run", "terminate_run", "test_channel", "uncordon_agent", "wait_for_job", "watch_rollout"]
     """What to do. Later versions may add kinds."""
     method: str
     """The method of the HTTP request that performs the action."""
@@ -613,8 +613,11 @@ class JobRecord(JobBase):
     initiators: list[str]
     """The identities whose jobs led to this job. They count as initiators of the runs that it starts."""
     job_ahead: int | None
-    """The unfinished job that directly precedes this one under their ordering key. While it is set, the job
-    stays scheduled."""
+    """The job that directly precedes this one under their ordering key. While it is set, the job stays
+    scheduled."""
+    keeps_keys_for: int | None
+    """An unfinished descendant of this finished job. While it is set, the job keeps its locks and its
+    ordering key."""
     lease: timedelta | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
@@ -1148,7 +1151,9 @@ class RolloutTarget(Record):
     rollback_error: RunError | None
     """Why the target could not be restored."""
     rollback_job: int | None
+    """The job that restores the target, if its rollback is a single job."""
     rollback_run: int | None
+    """The child run that restores the target, if its rollback is not a single job."""
     run: int | None
     """The target's child run, if the step runs several steps or a workflow per agent."""
     state: str
@@ -1162,7 +1167,7 @@ class RolloutTargets(Record):
     targets: list[RolloutTarget]
     """The targets, in their planned order. The list is empty until the step starts."""
     unreachable_after: timedelta | None
-    """A duration such as 250ms, 30s, 1h30m or 7d."""
+    """How long the step, or its rollback, waits for an offline agent whose work has started."""
 
 
 class Run(RunBase):
