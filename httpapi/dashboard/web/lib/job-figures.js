@@ -10,7 +10,11 @@ export const isSuspension = (a) => a.outcome === "suspended" || a.outcome === "r
 export const usesSteps = (job) => Boolean(job.steps ?? job.attempts?.some(isSuspension));
 
 /** @param {Api<"Job">} job */
-export const stateLabel = (job) => (job.state === "scheduled" && job.steps?.suspended ? "suspended" : job.state);
+export function stateLabel({ state, steps }) {
+  if (state !== "scheduled") return state;
+  if (steps?.sagas?.rollback) return "rolling_back";
+  return steps?.suspended ? "suspended" : state;
+}
 
 /**
  * Returns the number to show for an attempt. Resuming a suspended job does not count.

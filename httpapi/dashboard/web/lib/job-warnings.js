@@ -1,24 +1,32 @@
 // What the user must know before an action on a job. The single and the bulk form of an action show the same warnings.
 
 import { errorSummary, formatCount } from "./format.js";
+import { isInSaga, owedSteps, owesRollback } from "./sagas.js";
 
 /** @import { Api } from "./api_gen.js" */
 
 /** @type {Record<string, (job: Api<"Job">) => unknown[]>} */
 const warningsByAction = {
-  cancel({ state, steps, parent }) {
+  cancel(job) {
+    const { state, steps, parent } = job;
     const isActive = state === "dispatched" || state === "running";
     const hasChildren = steps?.child_steps?.some((s) => s.state === "waiting" && s.children.count);
     return [
       steps?.cleanup && `The handler has up to ${steps.cleanup.timeout} to clean up.`,
-      isActive && !steps?.cleanup && "The agent will be asked to stop the job, and has a grace period to do so.",
+      isInSaga(job) && "The job finishes its running steps, and then rolls back its saga.",
+      isActive &&
+        !steps?.cleanup &&
+        !isInSaga(job) &&
+        "The agent will be asked to stop the job, and has a grace period to do so.",
       hasChildren && "The job's unfinished descendants will be cancelled too.",
       parent && "Its parent will see it as a failed child.",
     ];
   },
-  delete: ({ state, parent }) => [
-    parent &&
-      state !== "completed" &&
+  delete: (job) => [
+    owesRollback(job) &&
+      `Its saga is unfinished, and these steps will never be undone: ${owedSteps(job).join(", ") || "none"}.`,
+    job.parent &&
+      job.state !== "completed" &&
       "Its parent can then no longer resume this child, so a retry may have to repeat the child's completed steps.",
   ],
 };

@@ -10,12 +10,13 @@ import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
 import { retryFromAction, retryRecordedAction, reviewChildRetry } from "./job-retry.js";
 import { jobWarnings } from "../lib/job-warnings.js";
+import { isInSaga, isRollingBack, owedSteps, owesRollback } from "../lib/sagas.js";
 import { fieldOf, sameJson } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @param {Api<"Job">} job */
-const isDelayed = (job) => job.state === "scheduled" && !job.paused && !job.job_ahead;
+const isDelayed = (job) => job.state === "scheduled" && !job.paused && !job.job_ahead && !isRollingBack(job);
 
 /** @param {Api<"Job">} job */
 const awaitsStepRetry = (job) => !!job.steps?.waits?.some((w) => w.retry);
@@ -162,10 +163,20 @@ export function jobActions(job, advice) {
   const isRetrying = !job.awaits_turn && (job.steps?.suspended ? awaitsStepRetry(job) : job.failures || job.lost);
   const overrides = isRetrying ? "" : promotionEffects(job);
   const cleanup = job.steps?.cleanup;
-  const post = (/** @type {"retry" | "promote" | "pause" | "resume" | "cancel"} */ verb) =>
+  const post = (/** @type {"retry" | "promote" | "pause" | "resume" | "cancel" | "rollback"} */ verb) =>
     request("POST", path(`/v1/jobs/{id}/${verb}`, id));
   return [
     !!advice?.use_recorded && retryRecordedAction(advice.job),
+    !!job.finished_at &&
+      isInSaga(job) && {
+        label: "Roll back",
+        needs: "operate",
+        danger: true,
+        confirm: `This undoes these steps: ${owedSteps(job).join(", ") || "none"}. Any other step is taken to have had no effect.`,
+        call: atRevision(post("rollback"), job.revision),
+        cli: ["job", "rollback", id],
+        done: `Job ${id} is rolling back`,
+      },
     !!job.finished_at &&
       !advice?.from &&
       (job.parent ? advice?.job === id : jobAllows.retry(job)) && {
@@ -242,17 +253,18 @@ export function jobActions(job, advice) {
         cli: ["job", "cancel", id],
         then: reportCancellation,
       },
-    jobAllows.cancel(job) &&
-      !!cleanup && {
-        label: "Force cancel",
-        needs: "submit",
-        danger: true,
-        reason: true,
-        confirm: "The job and its descendants stop without finishing their cleanup.",
-        call: request("POST", path("/v1/jobs/{id}/cancel", id), { body: { force: true } }),
-        cli: ["job", "cancel", id, "--force"],
-        then: reportCancellation,
-      },
+    (!!job.keeps_keys_for || (jobAllows.cancel(job) && (!!cleanup || isInSaga(job)))) && {
+      label: "Force cancel",
+      needs: "submit",
+      danger: true,
+      reason: true,
+      confirm: job.keeps_keys_for
+        ? "The next job with the same lock or ordering key may start while a descendant is still running."
+        : "The job and its descendants stop without finishing their cleanup or rollback.",
+      call: request("POST", path("/v1/jobs/{id}/cancel", id), { body: { force: true } }),
+      cli: ["job", "cancel", id, "--force"],
+      then: reportCancellation,
+    },
     !job.trimmed && {
       label: "Duplicate",
       needs: "submit",
@@ -268,9 +280,9 @@ export function jobActions(job, advice) {
       confirm: ["This permanently deletes the job, including its log and result.", ...jobWarnings("delete", job)].join(
         " ",
       ),
-      call: request("DELETE", path("/v1/jobs/{id}", id)),
+      call: request("DELETE", path("/v1/jobs/{id}", id), owesRollback(job) ? { query: { force: true } } : {}),
       seen: { revision: job.revision },
-      cli: ["job", "delete", id],
+      cli: ["job", "delete", id, ...(owesRollback(job) ? ["--force"] : [])],
       done: `Job ${id} deleted`,
       leave: () => navigate(link("jobs")),
     },

@@ -11,6 +11,7 @@ import { useResource } from "../lib/resource.js";
 import { durationSpan, stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
+import { isRollingBack, owedSteps, undoneSteps } from "../lib/sagas.js";
 import { Stack } from "../lib/stack.js";
 import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
 import { Elapsed, formatBytes, formatDuration, now, Time } from "../lib/format.js";
@@ -75,6 +76,7 @@ function JobPage({ job }) {
       <${Actions} of=${jobActions(job, job.finished_at && !fine ? why.data?.retry : undefined)} on=${jobTarget(job)} />
     </>
     <${Progress} job=${job} />
+    <${Rollback} job=${job} />
     ${
       job.warning &&
       html`<section class="card why waiting" aria-label="Warning">
@@ -96,6 +98,17 @@ function JobPage({ job }) {
     <${ArtifactLinks} title="Output artifacts" files=${fieldOf(job.result, "artifacts")} />
     <${Output} feed=${feed} job=${job} />
     <${Details} job=${job} />`;
+}
+
+/** @param {{job: Api<"Job">}} props */
+function Rollback({ job }) {
+  const undone = undoneSteps(job);
+  const owed = job.finished_at || isRollingBack(job) ? owedSteps(job) : [];
+  if (!undone.length && !owed.length) return null;
+  return html`<section class="card why" aria-label="Rollback">
+    ${undone.length > 0 && html`<p><b>Undone:</b> ${undone.join(", ")}</p>`}
+    ${owed.length > 0 && html`<p><b>Not undone:</b> ${owed.join(", ")}</p>`}
+  </section>`;
 }
 
 function TrimmedNotice() {

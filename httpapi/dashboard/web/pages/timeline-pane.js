@@ -103,7 +103,7 @@ function DurableStepPane({ id, name }) {
   // If the step's error ended the job, the job may have the only stack trace.
   const jobError = job?.error?.step === name && !isOwnError(job.error, step?.error) ? job.error : undefined;
   const error = step?.error?.stack ? step.error : (jobError ?? step?.error);
-  const child = node?.kind === "invoke" && node.nodes?.find((n) => !n.deleted);
+  const child = (node?.kind === "invoke" || node?.kind === "compensation") && node.nodes?.find((n) => !n.deleted);
   // The page already shows the payload and log of its own job.
   const owner = id !== root.job && job;
 
