@@ -211,6 +211,8 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		err = agent.Sleep(ctx, "pause", 3*time.Second)
 	case "saga":
 		err = runSaga(ctx, j)
+	case "saga block":
+		err = runSagaBlock(ctx)
 	case "signal":
 		result, err = agent.WaitFor(ctx, "approval", "go")
 	case "block": // ignores cancellation for a while

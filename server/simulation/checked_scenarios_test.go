@@ -34,6 +34,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"pauses":        {keepLongerPause, drainDuringTimedCordon},
 	"pins":          {retryPinnedJobFromFirstStep},
 	"runs":          {signalOneWait, delayRetryOfCall, retryRejectedEvents},
+	"sagas":         {rollBackFailedSaga, rollBackCancelledSaga, resumeStoppedRollback, decideSaga, continueAfterRollback, keepKeysForChild},
 	"steps":         {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
 }
 

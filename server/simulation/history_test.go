@@ -41,7 +41,7 @@ func (c outcomeCounts) addEvents(events []model.Event) {
 
 // endsUnstartedAttempt reports whether e ends an attempt for which the history has no wait time.
 func endsUnstartedAttempt(e *model.Event) bool {
-	endsAttempt := e.EndsJob() || e.Type == job.JobLost || e.Type == job.JobRevoked || e.Type == job.JobChanged
+	endsAttempt := e.EndsJob() || e.Type == job.JobLost || e.Type == job.JobRevoked || e.Type == job.JobChanged || e.Type == job.JobRollingBack
 	return endsAttempt && e.Fence != 0 && e.Row.StartedAt == 0
 }
 

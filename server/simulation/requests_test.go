@@ -190,7 +190,7 @@ var jobRequests = []weightedGenerator{
 	}},
 	{16, func(g *opBuilder) { g.post("/v1/jobs/"+g.idPlaceholder("job")+"/cancel", g.randomReasonBody()) }},
 	{24, func(g *opBuilder) {
-		g.post("/v1/jobs/"+g.idPlaceholder("job")+pick(g, "/retry", "/retry", "/promote", "/release"), nil)
+		g.post("/v1/jobs/"+g.idPlaceholder("job")+pick(g, "/retry", "/retry", "/promote", "/release", "/rollback"), nil)
 	}},
 	{16, func(g *opBuilder) { g.pauseOrResume("/v1/jobs/" + g.idPlaceholder("job")) }},
 	{16, func(g *opBuilder) { g.patch("/v1/jobs/"+g.idPlaceholder("job"), g.randomJobChange()) }},

@@ -56,6 +56,21 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs", jsonObject{"type": "work", "retry": jsonObject{"initial": "100ms"}, "payload": jsonObject{"do": "saga"}})
 		g.sleep(5 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // sagas that are cancelled in each phase, and then rolled back or retried
+		for _, force := range []bool{true, false} {
+			key := pick(g, jsonObject{"ordering_key": "saga"}, jsonObject{"concurrency": []jsonObject{{"key": "saga", "limit": 1}}})
+			g.post("/v1/jobs", withFields(key, jsonObject{"type": "work", "payload": jsonObject{"do": "saga block"}}))
+			g.sleep(pick(g, 800*time.Millisecond, 2*time.Second))
+			g.post("/v1/jobs/@job:0/cancel", jsonObject{"force": force})
+			g.sleep(2 * time.Second)
+			if force {
+				g.post("/v1/jobs/@job:0/rollback", nil)
+			}
+			g.sleep(2 * time.Second)
+			g.post("/v1/jobs/@job:0/retry", jsonObject{"from": "charge"})
+			g.sleep(7 * time.Second)
+		}
+	}},
 	{1, func(g *opBuilder) { // a job that expires gets a failure handler
 		g.post("/v1/jobs", jsonObject{"type": "orphan", "expires_in": "1s", "correlation_id": "order-7", "on_failure": "work"})
 		g.sleep(3 * time.Second)

@@ -124,6 +124,11 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.RateLimiter(key)", `li.store.RateLimiter(ifElse(MUTATED, "", key))`}},
 	},
 	{
+		name: "compensation", removedSafeguard: "a rollback skips its last compensation",
+		testPackage: "./server/simulation", testNamePrefix: "TestSagasMatchLedger",
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/children/rollback.go", "len(owed) > 0 {", "len(owed) > 1 || len(owed) > 0 && !MUTATED {"}},
+	},
+	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
 		testPackage: "./fsm/internal/apply/featuretest", testNamePrefix: "TestBatchEndsAgainAfterRetry",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/batch_completion.go", "	isFirstEnd := !old.State.Ended()\n", "	isFirstEnd := MUTATED || !old.State.Ended()\n"}},
