@@ -343,11 +343,11 @@ func (a *app) noteOwnedJobs(n int64) {
 // retrySkipReasons lists the usual reasons why a retry changes fewer jobs than its filter matches.
 func (a *app) retrySkipReasons() string {
 	return "a child of a failed parent runs again only with that parent, another child that is no longer awaited only with " +
-		a.command("job retry ID") + ", and the job of a workflow step only with " + a.command("run retry") + "; duplicates of unique jobs are also skipped"
+		a.command("job retry ID") + ", and the job of a workflow step only with " + a.command("run retry") + "; duplicates of unique jobs and cancelled sagas are also skipped"
 }
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
-// step. A retry skips such jobs. It returns nil if it finds none.
+// step, or is a cancelled saga. A retry skips such jobs. It returns nil if it finds none.
 func (a *app) explainOwnedJob(ctx context.Context, ids []job.ID) error {
 	for _, id := range ids {
 		j, err := a.client.Jobs.Get(ctx, id)
@@ -356,6 +356,9 @@ func (a *app) explainOwnedJob(ctx context.Context, ids []job.ID) error {
 		}
 
 		switch {
+		case j.OwesRollback() && j.Steps.Sagas.Rollback.State == job.Cancelled && !j.Steps.Sagas.Rollback.Decided:
+			hint := "undo its steps with " + a.command("job rollback %d", id) + ", or continue it anyway with " + a.command("job retry %d", id)
+			return exit.Failuref(hint, "job %d was skipped because it was cancelled during its saga", id)
 		case j.Parent != nil:
 			return exit.Failuref(a.command("job explain %d", id)+" shows how to retry it",
 				"job %d was skipped because its parent, job %d, no longer waits for it", id, j.Parent.Job)

@@ -61,6 +61,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		{"operation show 7 --wait --json", `{"id":7,"action":"retry","state":"cancelled"}`, exit.Failure, "was cancelled"},
 		{"job retry --filter type=x --yes --json", `{"id":7,"action":"retry","state":"completed","failed":1,"errors":[{"job":3}]}`, exit.Failure, "job 3"},
 		{"dead retry 7 --json", `{"changed":0}`, exit.Failure, "not in the dead-letter queue"},
+		{"dead retry 7", `{"id":7,"state":"failed","steps":{"sagas":{"rollback":{"state":"cancelled"}}}}`, exit.Failure, "cancelled during its saga"},
 		{"dead purge 7 8 --yes --json", `{"changed":1}`, exit.Failure, "1 of the 2 jobs"},
 		{"dead purge 7", `{"id":7,"state":"failed","steps":{"sagas":{"rollback":{"state":"failed"}}}}`, exit.Failure, "job rollback 7"},
 		{"job logs 7 --raw", `{"lines":[{"seq":4,"text":"x","dropped_lines":3}]}`, exit.Failure, "incomplete"},

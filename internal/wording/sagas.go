@@ -17,7 +17,7 @@ var sagasCatalog = map[*fact.Code]message{
 		actions: []action{command(job.ActionRollBackJob, "{child}")},
 	},
 	fact.CompensationFailed:    {text: "the rollback stopped at step {step|quote}, because its compensation, job {child}, did not complete: {error}; not yet undone: {owed}"},
-	fact.CompensationMissing:   {text: "step {step|quote} has done work, but its compensation is not stored"},
+	fact.CompensationMissing:   {text: "step {step|quote} has done work, but its compensation is not stored, so a rollback will not undo it"},
 	fact.CompensationsTooLarge: {text: "the compensations of the job's unfinished sagas would exceed the compensations_size limit of {mebibytes} MiB; pass them IDs instead of data"},
 	fact.ContinueInSaga:        {text: "the job cannot continue as new inside the saga {saga|quote}; continue after the block"},
 	fact.JobRollingBack: {

@@ -52,7 +52,7 @@ export function toastResult(response, verb) {
       text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} retried`,
       detail: response.need_step
         ? `Open these jobs to retry them from a step: ${response.need_step.join(", ")}.`
-        : `${ownerAdvice} A job is also skipped if another job has its unique key.`,
+        : `${ownerAdvice} A job is also skipped if another job has its unique key, or if it is a cancelled saga.`,
     });
   else if (response.awaiting_turn)
     toast({
