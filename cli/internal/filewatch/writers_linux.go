@@ -212,7 +212,7 @@ func (t *writerTracker) writingSince(name string) (since time.Time, isWriting bo
 }
 
 // hasUnseenWriter reports whether a file has a writer that writingSince misses. Call it only for a file that has
-// settled, because the check briefly blocks a process that opens the file for writing.
+// settled, because opening the file for writing during the check blocks, or fails with EAGAIN under O_NONBLOCK.
 func (t *writerTracker) hasUnseenWriter(name string) bool {
 	t.mu.Lock()
 	file := t.files[t.keyOf(name)]
