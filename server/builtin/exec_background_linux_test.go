@@ -71,14 +71,13 @@ func TestWaitForLateOutputEndsEarly(t *testing.T) {
 				}
 			})
 
-			isKept := tt.outcome == "completed"
-			if o.Outcome != tt.outcome || isKept && !strings.Contains(o.Warning, lateOutputWarning) {
-				t.Errorf("got %+v, want the outcome %s", o.Result, tt.outcome)
+			if o.Outcome != tt.outcome || !strings.Contains(o.Warning, lateOutputWarning) {
+				t.Errorf("got %+v, want the outcome %s and a warning about later output", o.Result, tt.outcome)
 			}
 			_ = p.cmd.Process.Signal(syscall.SIGKILL)
 			_ = p.cmd.Wait()
-			if alive := p.livePIDs(); (len(alive) > 0) != isKept {
-				t.Errorf("got the processes %v, want them kept: %t", alive, isKept)
+			if len(p.livePIDs()) == 0 {
+				t.Error("the background process was killed, want it kept")
 			}
 		})
 	}
