@@ -20,9 +20,12 @@ var (
 	// argumentPattern matches the start of an argument such as NAME=VALUE or --name=VALUE.
 	argumentPattern   = lazyregexp.New(`^([\w-]+)=`)
 	namedValuePattern = lazyregexp.New(`([\w-]+)=` + valueExpr)
+	// wildcardPattern matches part of a regular expression, as in sed 's/password=.*//'.
+	wildcardPattern = lazyregexp.New(`^\\?\(?(\.|\[.+\]|\\[Sw])\\?[*+]`)
 	// passwordPattern matches the usual ways to pass a password without a name. Its one group that
-	// takes part in a match is the password.
+	// takes part in a match is the password. A match without a group is text to skip.
 	passwordPattern = lazyregexp.New(strings.Join([]string{
+		`(?:\s--?(?:u|g|user|group|i?name)|\b(?:ssh|docker exec)) +(?:mysql|mariadb)\b`, // not the program
 		`://[^\s:/]*:([^\s/'"$\x60]+)@`,
 		`(?:^|/bin/|[\s'"(;&|\x60])(?:mysql|mariadb-?)[a-z]*(?:\s[^|;&]*?)?\s-p` + valueExpr,
 		`(?:\bsshpass +-p *|\s--password +|\bredis-cli(?:\s[^|;&]*?)?\s-a +)` + valueExpr,
@@ -176,13 +179,17 @@ func (f *credentialFinder) addLiterals(parts []syntax.WordPart, quote string) {
 }
 
 // addMatch takes a credential from inside a word, such as a URL or the script of a nested shell. groups holds
-// the offsets of a pattern's groups, of which one has matched.
+// the offsets of a pattern's groups, of which at most one has matched.
 func (f *credentialFinder) addMatch(name string, groups []int) {
-	groups = groups[slices.IndexFunc(groups, func(offset int) bool { return offset >= 0 }):]
-	found := span{start: groups[0], end: groups[1]}
+	group := slices.IndexFunc(groups, func(offset int) bool { return offset >= 0 })
+	if group < 0 {
+		return
+	}
+
+	found := span{start: groups[group], end: groups[group+1]}
 	source, rest := f.script[found.start:found.end], f.script[found.end:]
 	isOption := name == "" && strings.HasPrefix(source, "-") // as in "psql --password -h db"
-	if f.isReplaced(found) || isOption || name != "" && !isCredential(name, source) {
+	if f.isReplaced(found) || isOption || wildcardPattern().MatchString(source) || name != "" && !isCredential(name, source) {
 		return
 	}
 

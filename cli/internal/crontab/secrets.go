@@ -17,9 +17,11 @@ import (
 var (
 	secretPattern      = lazyregexp.New(`(?i)PASSW|PASSPHRASE|PASS(_|\d*$)|(^|_)PW$|_PWD$|SECRET|(TOKEN|(_|API)KEY|_AUTH|CREDENTIALS?)_?\d*$`)
 	urlPasswordPattern = lazyregexp.New(`://[^/:]*:[^/]+@`)
+	// generatedKeyPattern tells a credential, such as PagerDuty's ROUTING_KEY, from a setting with the same name.
+	generatedKeyPattern = lazyregexp.New(`^[A-Za-z0-9+/]{32,}=*$`)
 	// These match names and values that are settings, although the name resembles that of a password.
-	otherWordPattern = lazyregexp.New(`(?i)(BY|ASK|COM)PASS|COMMAND$`)
-	switchPattern    = lazyregexp.New(`(?i)^(\d|true|false|yes|no|on|off|none)?$`)
+	otherWordPattern = lazyregexp.New(`(?i)(BY|ASK|COM)PASS|(COMMAND|_DIR)$`)
+	switchPattern    = lazyregexp.New(`(?i)^(\d|true|false|yes|no|on|off|none|null)?$`)
 	// filePattern matches the path of a file such as an SSH key. Base64 can start with a slash, but has no period.
 	filePattern = lazyregexp.New(`^~?/.*\.`)
 )
@@ -73,6 +75,8 @@ func isCredential(name, value string) bool {
 	case urlPasswordPattern().MatchString(value), secret.HasEmbeddedPassword(value):
 		return true
 	case isURL && strings.Contains(strings.ToUpper(name), "WEBHOOK"): // the URL is the credential
+		return true
+	case strings.HasSuffix(strings.ToUpper(name), "_KEY") && generatedKeyPattern().MatchString(value):
 		return true
 	case secret.IsSettingName(name), otherWordPattern().MatchString(name), filePattern().MatchString(value):
 		return false

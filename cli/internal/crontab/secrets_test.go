@@ -19,6 +19,8 @@ func TestCredentialsBecomeSecrets(t *testing.T) {
 		"@daily PGPASSWORD=plumKettle pg_dump", "@daily export API_TOKEN='plumKettle'; sync",
 		`@daily docker run -e DB_PASS="plumKettle" backup`, "@daily mysqldump --password=plumKettle shop",
 		"FTPPASS=plumKettle", "DB_PASS_PROD=plumKettle", "API_KEY_2=plumKettle", "REDISCLI_AUTH=plumKettle", "PGPASSWORD=~plum.Kettle",
+		"PD_ROUTING_KEY=plumKettle0f3a9c1e5b7d42a8c6e0f3", "@daily sudo -u mysql mysqldump -pplumKettle shop",
+		"@daily docker exec mysql mysql -pplumKettle shop", "@daily ssh mysql mysqldump -pplumKettle shop",
 	} {
 		im := convert(t, Debian, "alice", line+"\n@hourly report\n")
 		var output bytes.Buffer
@@ -86,10 +88,22 @@ func TestSettingsStayInSchedules(t *testing.T) {
 		"@daily PGPASSWORD=$(cat /etc/password) pg_dump", `@daily mysqldump --password="$PW"`,
 		"USE_TOKEN=true", "PROXY_BYPASS=example.com", "@daily sort --key=2,3 a", "@daily mysql -P3306 -p shop && mkdir -pv a",
 		"@daily ssh -o PasswordAuthentication=no -p2222 db", "@daily psql --password -h db", "@daily rsync rsync://db:873/a b@c:",
-		"@daily find /var/backups/mysql -mtime +7 -print -delete",
+		"@daily find /var/backups/mysql -mtime +7 -print -delete", "@daily sudo -u mysql find /backups -print -delete",
+		"@daily find /backups -name mysql -prune -o -print", "@daily docker run --name mysql -p3306:3306 mysql",
+		"@daily ssh mysql -p2222 uptime", "SECRET_DIR=/etc/secrets",
 	} {
 		if im := convert(t, Debian, "alice", line+"\n@hourly report\n"); len(im.Secrets)+len(im.Warnings) > 0 {
 			t.Errorf("%q: got the secrets %v and the warnings %v", line, im.Secrets, im.Warnings)
+		}
+	}
+}
+
+func TestPatternsAndNullAreNotPasswords(t *testing.T) {
+	for _, command := range []string{
+		`sed -i 's/password=.*/password=-/' app.log`, `grep -c 'token=[a-z]*' app.log`, `psql -c "UPDATE users SET reset_token=NULL"`,
+	} {
+		if got := convertOne(t, Debian, "@daily "+command).Template.Payload.script(); string(got) != command {
+			t.Errorf("%s became %s", command, got)
 		}
 	}
 }
