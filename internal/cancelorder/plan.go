@@ -23,23 +23,28 @@ type stage int
 const (
 	holdsNothing stage = iota
 	holdsScheduleTurn
-	mayHoldLock // a job with saved progress keeps its locks between attempts, and may be a parent
+	mayBeOwner  // a job with saved progress may be waiting for a child or a run
 	wakesOwner  // a parent or a run continues when the job ends
+	mayHoldLock // a job with saved progress keeps its locks between attempts
 	// A dispatched job may still be waiting on its agent for the slot of a running job.
 	mayHoldSlot
 	holdsSlot
 )
 
 func stageOf(j *job.Job) stage {
+	hasProgress := j.Checkpoint != nil || j.Steps != nil
+	mayBeLock := func(c job.Concurrency) bool { return c.Limit <= 1 } // zero refers to a declared limit
 	switch {
 	case j.State == job.Running:
 		return holdsSlot
 	case j.State == job.Dispatched:
 		return mayHoldSlot
+	case hasProgress && slices.ContainsFunc(j.Concurrency, mayBeLock):
+		return mayHoldLock
 	case j.Parent != nil || j.RunStep != nil:
 		return wakesOwner
-	case j.Checkpoint != nil || j.Steps != nil:
-		return mayHoldLock
+	case hasProgress:
+		return mayBeOwner
 	case j.Schedule != "" && !j.AwaitsTurn:
 		return holdsScheduleTurn
 	}

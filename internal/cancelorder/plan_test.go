@@ -9,6 +9,7 @@ import (
 
 func TestWaves(t *testing.T) {
 	ordered := &job.Spec{OrderingKey: "k"}
+	locked := &job.Spec{Concurrency: []job.Concurrency{{Key: "k", Limit: 1}}}
 	for name, c := range map[string]struct {
 		jobs []job.Job // their IDs count from 1
 		want string
@@ -17,9 +18,16 @@ func TestWaves(t *testing.T) {
 		"a chain":          {[]job.Job{{}, {WaitingFor: []job.ID{1}}, {WaitingFor: []job.ID{2}}}, "[[3] [2] [1]]"},
 		"an ordering key":  {[]job.Job{{Spec: ordered}, {Spec: ordered, JobAhead: 1}, {Spec: ordered, JobAhead: 2}}, "[[2 3] [1]]"},
 		"active jobs":      {[]job.Job{{State: job.Running}, {State: job.Running}, {State: job.Dispatched}, {}}, "[[4] [3] [2 1]]"},
-		"a lock":           {[]job.Job{{Steps: new(job.Steps)}, {}}, "[[2] [1]]"},
+		"a lock":           {[]job.Job{{Spec: locked, Steps: new(job.Steps)}, {Spec: locked}}, "[[2] [1]]"},
 		"a schedule":       {[]job.Job{{Schedule: "s"}, {Schedule: "s", AwaitsTurn: true}}, "[[2] [1]]"},
 		"a running parent": {[]job.Job{{State: job.Running}, {Parent: &job.Parent{Job: 1}}}, "[[1] [2]]"},
+		"another job's child waits for a lock": {
+			[]job.Job{{Spec: locked, Steps: new(job.Steps)}, {Spec: locked, Parent: &job.Parent{Job: 9}}}, "[[2] [1]]",
+		},
+		"a parent's child waits for a newer job's lock": {
+			[]job.Job{{Steps: new(job.Steps)}, {Spec: locked, Steps: new(job.Steps)}, {Spec: locked, Parent: &job.Parent{Job: 1}}},
+			"[[1] [3] [2]]",
+		},
 		"a retried job with a dependent is behind a newer job": {
 			[]job.Job{{Spec: ordered, JobAhead: 3}, {WaitingFor: []job.ID{1}}, {Spec: ordered}}, "[[2] [1] [3]]",
 		},

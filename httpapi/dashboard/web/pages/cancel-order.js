@@ -7,10 +7,12 @@
  * @param {Api<"Job">} job
  */
 function stage(job) {
-  if (job.state === "running") return 5;
-  if (job.state === "dispatched") return 4;
+  const hasProgress = job.checkpoint ?? job.steps;
+  if (job.state === "running") return 6;
+  if (job.state === "dispatched") return 5;
+  if (hasProgress && job.concurrency?.some((c) => (c.limit ?? 0) <= 1)) return 4;
   if (job.parent ?? job.run_step) return 3;
-  if (job.checkpoint ?? job.steps) return 2;
+  if (hasProgress) return 2;
   return job.schedule && !job.awaits_turn ? 1 : 0;
 }
 
