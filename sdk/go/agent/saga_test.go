@@ -76,7 +76,7 @@ func TestSagaEndings(t *testing.T) {
 		"failed [tip charge] error: no address": func(ctx context.Context) error {
 			_ = agent.Sleep(ctx, "packing", day) // an ignored suspension must not end the block
 			if pay(ctx, "tip", 0, undoPayment) != nil {
-				return nil
+				return nil //nolint:nilerr // the block swallows the suspension on purpose
 			}
 			return errNoAddress
 		},
