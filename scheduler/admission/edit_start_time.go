@@ -36,7 +36,8 @@ func obstacleToStart(j *model.Job, start, now job.Time) string {
 		}
 		return "is suspended in a durable step; to end a sleep or wait early, promote the job"
 	}
-	if j.IsHeld(now) && start <= max(j.HeldUntil, now) {
+	// A hold can end early, so a later start time still matters.
+	if j.IsHeld(now) && start <= now && j.ReadyAt <= j.HeldUntil {
 		return "is held until its last attempt has stopped; to start it earlier, release the job"
 	}
 
