@@ -15,7 +15,7 @@ func fullFilter() JobFilter {
 		Agents: []string{"x@y"}, Metadata: job.Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, PinnedVersion: "1+a", CorrelationID: "a,b",
 		CreatedAfter: 1_700_000_000_000, CreatedBefore: 1_700_000_000_001, FinishedAfter: 1_700_000_000_002, FinishedBefore: 1_700_000_000_003,
 		ErrorKinds: []string{"exit"}, ErrorGroup: "0123456789ab", Schedules: []string{"nightly"}, Batches: []job.ID{7, 8}, Text: "50 % off, now",
-		OrderingKey: "a b", Retrying: true, Owned: true,
+		Error: "no such user", OrderingKey: "a b", Retrying: true, Owned: true,
 	}
 }
 
