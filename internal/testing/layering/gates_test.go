@@ -7,8 +7,12 @@ import (
 	"go/token"
 	"go/types"
 	"regexp"
+	"strings"
 	"testing"
 )
+
+// commandKindsFile has a table whose rows end with a cluster version.
+const commandKindsFile = "fsm/command/kinds.go"
 
 // clusterVersionPattern matches the expressions that hold a cluster version.
 var clusterVersionPattern = regexp.MustCompile(`(?i)(schema|cluster)Version(\(.*\))?$`)
@@ -31,7 +35,11 @@ func findUnnamedGates(file string, f *ast.File) (bad []string) {
 				check(types.ExprString(n.Y), n.X)
 			}
 		case *ast.KeyValueExpr:
-			check(types.ExprString(n.Key), n.Value)
+			key := types.ExprString(n.Key)
+			check(key, n.Value)
+			if row, ok := n.Value.(*ast.CompositeLit); ok && file == commandKindsFile && strings.HasPrefix(key, "Kind") {
+				check("minSchemaVersion", row.Elts[len(row.Elts)-1])
+			}
 		case *ast.FuncDecl:
 			for inner := range ast.Preorder(n) {
 				if ret, ok := inner.(*ast.ReturnStmt); ok && len(ret.Results) == 1 {
@@ -61,13 +69,14 @@ func TestFindUnnamedGates(t *testing.T) {
 		"var _ = 3 > m.SchemaVersion()":                1,
 		"var _ = clusterVersion < 2":                   1,
 		"var _ = kindInfo{minSchemaVersion: 3}":        1,
+		"var _ = table{KindA: {\"a\", class, 3}}":      1,
 		"func (C) MinSchemaVersion() int { return 2 }": 1,
 	} {
 		f, err := parser.ParseFile(token.NewFileSet(), "p.go", "package p; "+source, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := findUnnamedGates("p.go", f); len(got) != want {
+		if got := findUnnamedGates(commandKindsFile, f); len(got) != want {
 			t.Errorf("%s: got %q, want %d problems", source, got, want)
 		}
 	}
