@@ -2,6 +2,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,7 +45,12 @@ func (*EnrollAgent) Kind() Kind { return KindEnrollAgent }
 // ApproveEnrollment creates the identity of a pending agent.
 type ApproveEnrollment struct {
 	Agent string `msg:"a"`
+	// KeyID, if set, makes the command fail if the agent is enrolled with another key.
+	KeyID string `msg:"k,omitempty"`
 }
+
+// MinSchemaVersion implements VersionGated.
+func (c *ApproveEnrollment) MinSchemaVersion() int { return keyCheckVersion(c.KeyID) }
 
 // Kind implements Command.
 func (*ApproveEnrollment) Kind() Kind { return KindApproveEnrollment }
@@ -53,7 +59,12 @@ func (*ApproveEnrollment) Kind() Kind { return KindApproveEnrollment }
 // cannot enroll again.
 type RevokeEnrollment struct {
 	Agent string `msg:"a"`
+	// KeyID, if set, makes the command fail if the agent is enrolled with another key.
+	KeyID string `msg:"k,omitempty"`
 }
+
+// MinSchemaVersion implements VersionGated.
+func (c *RevokeEnrollment) MinSchemaVersion() int { return keyCheckVersion(c.KeyID) }
 
 // Kind implements Command.
 func (*RevokeEnrollment) Kind() Kind { return KindRevokeEnrollment }
@@ -61,10 +72,22 @@ func (*RevokeEnrollment) Kind() Kind { return KindRevokeEnrollment }
 // DeleteEnrollment deletes a revoked enrollment, which frees its agent ID.
 type DeleteEnrollment struct {
 	Agent string `msg:"a"`
+	// KeyID, if set, makes the command fail if the agent is enrolled with another key.
+	KeyID string `msg:"k,omitempty"`
 }
+
+// MinSchemaVersion implements VersionGated.
+func (c *DeleteEnrollment) MinSchemaVersion() int { return keyCheckVersion(c.KeyID) }
 
 // Kind implements Command.
 func (*DeleteEnrollment) Kind() Kind { return KindDeleteEnrollment }
+
+func keyCheckVersion(keyID string) int {
+	if keyID != "" {
+		return gate.EnrollmentKeys
+	}
+	return 0
+}
 
 // PruneEnrollments deletes ephemeral enrollments with their identities. It skips those that were
 // revoked or whose agents have a record.

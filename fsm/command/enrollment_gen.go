@@ -16,10 +16,28 @@ const (
 // MarshalMsg implements msgp.Marshaler
 func (z ApproveEnrollment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "a"
-	o = append(o, 0x81, 0xa1, 0x61)
-	o = msgp.AppendString(o, z.Agent)
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.KeyID == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Agent)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			o = msgp.AppendString(o, z.KeyID)
+		}
+	}
 	return
 }
 
@@ -51,6 +69,12 @@ func (z *ApproveEnrollment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Agent")
 				return
 			}
+		case "k":
+			z.KeyID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeyID")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -65,7 +89,7 @@ func (z *ApproveEnrollment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z ApproveEnrollment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.KeyID)
 	return
 }
 
@@ -145,10 +169,28 @@ func (z *CreateJoinToken) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z DeleteEnrollment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "a"
-	o = append(o, 0x81, 0xa1, 0x61)
-	o = msgp.AppendString(o, z.Agent)
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.KeyID == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Agent)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			o = msgp.AppendString(o, z.KeyID)
+		}
+	}
 	return
 }
 
@@ -180,6 +222,12 @@ func (z *DeleteEnrollment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Agent")
 				return
 			}
+		case "k":
+			z.KeyID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeyID")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -194,7 +242,7 @@ func (z *DeleteEnrollment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z DeleteEnrollment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.KeyID)
 	return
 }
 
@@ -405,7 +453,7 @@ func (z *PruneEnrollments) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 			if cap(z.IDs) >= int(zb0002) {
-				z.IDs = (z.IDs)[:zb0002]
+				z.IDs = z.IDs[:zb0002]
 			} else {
 				z.IDs = make([]string, zb0002)
 			}
@@ -440,10 +488,28 @@ func (z *PruneEnrollments) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z RevokeEnrollment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "a"
-	o = append(o, 0x81, 0xa1, 0x61)
-	o = msgp.AppendString(o, z.Agent)
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.KeyID == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Agent)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			o = msgp.AppendString(o, z.KeyID)
+		}
+	}
 	return
 }
 
@@ -475,6 +541,12 @@ func (z *RevokeEnrollment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Agent")
 				return
 			}
+		case "k":
+			z.KeyID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeyID")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -489,7 +561,7 @@ func (z *RevokeEnrollment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RevokeEnrollment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.KeyID)
 	return
 }
 

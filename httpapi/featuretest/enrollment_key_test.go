@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func TestEnrollmentChangeAppliesOnlyToTheGivenKey(t *testing.T) {
@@ -16,6 +17,17 @@ func TestEnrollmentChangeAppliesOnlyToTheGivenKey(t *testing.T) {
 
 		for _, request := range []string{"POST /v1/enrollments/db/approve", "POST /v1/enrollments/db/revoke", "DELETE /v1/enrollments/db"} {
 			a.sendLine(request+"?key_id="+shown.KeyID).wantProblem(409, "enrollment_changed")
+		}
+		// A command can also arrive after the agent has enrolled again, although the handler's check had passed.
+		for _, late := range []command.Command{
+			&command.ApproveEnrollment{Agent: "db", KeyID: shown.KeyID},
+			&command.RevokeEnrollment{Agent: "db", KeyID: shown.KeyID},
+			&command.DeleteEnrollment{Agent: "db", KeyID: shown.KeyID},
+		} {
+			results, err := a.node.Propose(t.Context(), command.Item{Command: late})
+			if err != nil || results[0].Err == nil || results[0].Err.Code != "enrollment_changed" {
+				t.Fatalf("%s: got %+v and %v, want enrollment_changed", late.Kind(), results, err)
+			}
 		}
 		a.useAgentKey("second").wantStatus(401)
 

@@ -9,6 +9,7 @@ var (
 	AgentKeyRevoked           = define("agent_key_revoked").rejects(job.Forbidden, "enrollment_revoked")
 	EnrolledWithOtherKey      = define("enrolled_with_other_key", "agent").rejects(job.Forbidden, "agent_id_taken")
 	EnrollmentActive          = define("enrollment_active", "agent", "state").rejects(job.Conflict, "enrollment_active")
+	EnrollmentChanged         = define("enrollment_changed", "agent", "key", "expected").rejects(job.Conflict, "enrollment_changed")
 	EnrollmentNotFound        = define("enrollment_not_found", "agent").rejects(job.NotFound, "enrollment_not_found")
 	EnrollmentRevoked         = define("enrollment_revoked", "agent").rejects(job.Forbidden, "enrollment_revoked")
 	InvalidTwin               = define("invalid_twin").rejects(job.Invalid, "invalid_twin")

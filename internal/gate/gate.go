@@ -48,6 +48,8 @@ const (
 const (
 	// KeptKeys lets a finished job keep its locks and its ordering key until its descendants have finished.
 	KeptKeys = 3
+	// EnrollmentKeys adds KeyID to the commands that approve, revoke and delete an enrollment.
+	EnrollmentKeys = 3
 	// ErrorFilter adds the term error to the filter of a bulk operation.
 	ErrorFilter = 3
 	// Sagas adds saga blocks and their rollbacks.

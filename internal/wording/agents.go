@@ -34,6 +34,10 @@ var agentsCatalog = map[*fact.Code]message{
 		text: "the enrollment of agent {agent|quote} is {state}, and only a revoked enrollment can be deleted",
 		hint: "run {orrery agent enrollment revoke} first",
 	},
+	fact.EnrollmentChanged: {
+		text: "agent {agent|quote} is enrolled with the key {key}, not {expected|quote}",
+		hint: "nothing was changed; compare the key with the one in the agent's log, and try again",
+	},
 	fact.EnrollmentNotFound: {text: "agent {agent|quote} is not enrolled"},
 	fact.EnrollmentRevoked: {
 		text: "the enrollment of agent {agent|quote} was revoked",

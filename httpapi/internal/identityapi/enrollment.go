@@ -17,8 +17,11 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 const (
@@ -47,7 +50,7 @@ func (h *EnrollmentHandler) Resource() rest.Resource {
 }
 
 func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
-	change := func(method, path, operationID, summary, description string, newCommand func(agent string) command.Command) rest.Route {
+	change := func(method, path, operationID, summary, description string, newCommand keyedCommand) rest.Route {
 		return rest.Route{
 			Pattern:     method + " /v1/enrollments/{id}" + path,
 			OperationID: operationID,
@@ -61,7 +64,7 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 			}},
 			Returns:     "The enrollment was changed.",
 			CurlExample: "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
-			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, newCommand(x.Name), h.checkKeyID(x)) }),
+			Handler:     rest.Do(func(x *rest.Exchange) error { return h.changeEnrollment(x, newCommand) }),
 		}
 	}
 
@@ -93,14 +96,27 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 		},
 		change(http.MethodPost, "/approve", "approveEnrollment", "Approve an agent",
 			"Creates the agent's identity, so that its key starts to work.",
-			func(agent string) command.Command { return &command.ApproveEnrollment{Agent: agent} }),
+			func(agent, key string) command.Command { return &command.ApproveEnrollment{Agent: agent, KeyID: key} }),
 		change(http.MethodPost, "/revoke", "revokeEnrollment", "Revoke or reject an agent",
 			"Deletes the agent's identity and disconnects the agent. No agent can use the ID until you delete the enrollment.",
-			func(agent string) command.Command { return &command.RevokeEnrollment{Agent: agent} }),
+			func(agent, key string) command.Command { return &command.RevokeEnrollment{Agent: agent, KeyID: key} }),
 		change(http.MethodDelete, "", "deleteEnrollment", "Delete a revoked enrollment",
 			"An agent with a valid join token can then enroll under the ID again.",
-			func(agent string) command.Command { return &command.DeleteEnrollment{Agent: agent} }),
+			func(agent, key string) command.Command { return &command.DeleteEnrollment{Agent: agent, KeyID: key} }),
 	}
+}
+
+// A keyedCommand returns the command that changes an agent's enrollment if it has the given key, or any key for "".
+type keyedCommand func(agent, keyID string) command.Command
+
+// changeEnrollment commits a change with the key_id parameter as its condition. The command carries the key, because
+// the agent can enroll again between this node's check and the commit.
+func (h *EnrollmentHandler) changeEnrollment(x *rest.Exchange, newCommand keyedCommand) error {
+	var keyID string
+	if h.Machine.SchemaVersion() >= gate.EnrollmentKeys {
+		keyID, _ = x.Query.String("key_id")
+	}
+	return h.Commit(x, newCommand(x.Name, keyID), h.checkKeyID(x))
 }
 
 // checkKeyID rejects a request whose key_id parameter is not the enrollment's current key.
@@ -118,8 +134,7 @@ func (h *EnrollmentHandler) checkKeyID(x *rest.Exchange) error {
 	if enrollment == nil || enrollment.KeyID == expected { // the command reports a missing enrollment
 		return nil
 	}
-	return job.Errorf(job.Conflict, "enrollment_changed", "agent %s is enrolled with the key %s, not %q", x.Name, enrollment.KeyID, expected).
-		WithHint("nothing was changed; compare the key with the one in the agent's log, and try again")
+	return wording.Error(fact.EnrollmentChanged.Reject(x.Name, enrollment.KeyID, expected))
 }
 
 // decodeEnrollment returns the command for a request, and the namespace that its join token names.

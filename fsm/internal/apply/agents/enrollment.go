@@ -144,11 +144,23 @@ func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	return nil
 }
 
-func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
-	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
+// findEnrollment returns an agent's enrollment, which must have the given key unless keyID is empty.
+func (a *EnrollmentApplier) findEnrollment(agent, keyID string) (*model.Enrollment, *job.Error) {
+	e := a.tables.Enrollment(a.NamespacedKey(agent))
 	switch {
-	case old == nil:
-		return fact.EnrollmentNotFound.Reject(c.Agent)
+	case e == nil:
+		return nil, fact.EnrollmentNotFound.Reject(agent)
+	case keyID != "" && keyID != e.KeyID:
+		return nil, fact.EnrollmentChanged.Reject(agent, e.KeyID, keyID)
+	}
+	return e, nil
+}
+
+func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
+	old, err := a.findEnrollment(c.Agent, c.KeyID)
+	switch {
+	case err != nil:
+		return err
 	case old.State == job.EnrollmentApproved:
 		return nil
 	case old.State == job.EnrollmentRevoked:
@@ -165,9 +177,9 @@ func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job
 }
 
 func (a *EnrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
-	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
-	if old == nil {
-		return fact.EnrollmentNotFound.Reject(c.Agent)
+	old, err := a.findEnrollment(c.Agent, c.KeyID)
+	if err != nil {
+		return err
 	}
 
 	next := new(*old)
@@ -180,10 +192,10 @@ func (a *EnrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.E
 }
 
 func (a *EnrollmentApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error {
-	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
+	old, err := a.findEnrollment(c.Agent, c.KeyID)
 	switch {
-	case old == nil:
-		return fact.EnrollmentNotFound.Reject(c.Agent)
+	case err != nil:
+		return err
 	case old.State != job.EnrollmentRevoked:
 		return fact.EnrollmentActive.Reject(c.Agent, old.State)
 	}
