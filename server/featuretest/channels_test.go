@@ -91,6 +91,20 @@ func TestHeartbeatsNeedAQuorum(t *testing.T) {
 	})
 }
 
+func TestChannelRejectsSecretThatIsNoURL(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n, ctx := newCanaryNode(t, sim, tempFile(t, secret.GenerateKey())), t.Context()
+		succeeds(n.Secrets.Put(ctx, "CANARY", "chat.example.com/"+canaryMarker))(t)
+		for _, channelType := range []string{job.ChannelSlack, job.ChannelTeams, job.ChannelWebhook} {
+			_, err := n.Channels.Put(ctx, "ops", job.ChannelSpec{Type: channelType, URLSecret: "CANARY"})
+			if err == nil || !strings.Contains(err.Error(), "secret CANARY must be an https://") || containsCanary([]byte(err.Error())) {
+				t.Errorf("%s: got the error %v", channelType, err)
+			}
+		}
+	})
+}
+
 func TestChannelsProtectSecrets(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {

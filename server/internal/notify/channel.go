@@ -208,8 +208,14 @@ func channelAddress(c *model.Channel, secrets map[string]string) string {
 const lookupTimeout = 2 * time.Second
 
 // CheckAddress returns an error if a channel's host has only addresses that the Sender may not connect to.
-// It accepts a host that it cannot resolve, and never connects.
+// It also rejects a secret whose value is not a URL. It accepts a host that it cannot resolve, and never connects.
 func (s *Sender) CheckAddress(ctx context.Context, c *model.Channel, secrets map[string]string) error {
+	if value, isReadable := secrets[c.URLSecret]; isReadable {
+		if _, problem := channel.ParseURL(strings.TrimSpace(value)); problem != "" {
+			return fmt.Errorf("the value of secret %s %s", c.URLSecret, problem)
+		}
+	}
+
 	address := channelAddress(c, secrets)
 	if address == "" {
 		return nil
