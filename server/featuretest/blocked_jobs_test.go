@@ -2,12 +2,14 @@ package featuretest_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/task"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -20,6 +22,43 @@ func TestOrderingKeyExplainsItsFailingFrontJob(t *testing.T) {
 
 		o.raw.want(http.MethodGet, "/v1/jobs/3/explain", "", http.StatusOK, "job 1 has failed 1 of its 4 attempts; the last error was: planned failure")
 		o.raw.want(http.MethodGet, "/v1/jobs/1/explain", "", http.StatusOK, "2 jobs with the ordering key k cannot start")
+	})
+}
+
+func TestRetryPreviewChecksEveryScheduledJob(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		raw := newRawClient(t, sim, sim.StartStandalone())
+		raw.want(http.MethodPost, "/v1/jobs", `{"type":"other","ordering_key":"k","delay":"1h"}`, http.StatusCreated, "")
+		inLine := "[" + strings.TrimPrefix(strings.Repeat(`,{"type":"other","ordering_key":"k"}`, 700), ",") + "]"
+		for range 3 {
+			raw.want(http.MethodPost, "/v1/jobs/batch", inLine, http.StatusOK, "")
+		}
+
+		raw.want(http.MethodPost, "/v1/operations/preview", `{"action":"retry","filter":"state=scheduled"}`,
+			http.StatusOK, `"matched":1,"matched_is_lower_bound":false`)
+	})
+}
+
+func TestGrandchildExplanationNamesEachParent(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		raw := newRawClient(t, sim, sim.StartStandalone())
+		nest := task.Definition[int, any]{Type: "nest", MaxAttempts: 1}
+		sim.StartAgent(agent.Config{ID: "a"}, func(a *agent.Agent) {
+			agent.Handle(a, nest, func(ctx context.Context, j *agent.Job[int]) (any, error) {
+				if j.Args == 0 {
+					return nil, errors.New("broken")
+				}
+				return agent.Invoke(ctx, "child", nest.With(j.Args-1))
+			})
+		})
+		raw.want(http.MethodPost, "/v1/jobs", `{"type":"nest","payload":2,"max_attempts":1}`, http.StatusCreated, "")
+		time.Sleep(time.Minute)
+
+		wantParts(t, raw.want(http.MethodGet, "/v1/jobs/3/explain", "", http.StatusOK, ""),
+			"the job can be retried only together with its parent, job 2",
+			"job 2 can be retried only together with its parent, job 1")
 	})
 }
 

@@ -3,6 +3,7 @@ package jobapi
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -29,7 +30,11 @@ func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *
 func (h *Handler) suggestRetryOfChild(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
 	parent, _ := h.Machine.Job(ctx, j.Parent.Job) // a deleted parent no longer waits
 	if parent.HasGivenUp() || h.Machine.SchemaVersion() < gate.ChildRetries {
-		e.addReason(api.ReasonNotRetryable, "the job can be retried only together with its parent, job %d", j.Parent.Job)
+		subject := "the job"
+		if j.ID != e.Job {
+			subject = fmt.Sprintf("job %d", j.ID)
+		}
+		e.addReason(api.ReasonNotRetryable, "%s can be retried only together with its parent, job %d", subject, j.Parent.Job)
 		if parent != nil && isUnsuccessful(parent) && mayView(viewer, parent) {
 			h.suggestRetry(ctx, viewer, e, parent)
 		}

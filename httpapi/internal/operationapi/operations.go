@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -184,61 +183,18 @@ func (h *Handler) previewOperation(x *rest.Exchange) (*api.OperationPreview, err
 		return nil, err
 	}
 
-	preview := &api.OperationPreview{Action: cmd.Action, Filter: cmd.Filter, MatchedIsLowerBound: cmd.TotalIsLowerBound}
-	var blocked int64
+	preview := &api.OperationPreview{
+		Action:              cmd.Action,
+		Filter:              cmd.Filter,
+		Matched:             cmd.MatchedJobCount,
+		MatchedIsLowerBound: cmd.TotalIsLowerBound,
+	}
 	if cmd.Action == job.BulkRetry {
-		blocked, err = h.countJobsWithoutBackoff(x.Context(), *filter)
-		if err != nil {
-			return nil, err
-		}
-
-		// A retry skips jobs that belong to a run or a parent, so count them separately.
-		filter.Owned = true
-		preview.Owned, err = h.countSkippedOwners(x.Context(), *filter)
-		if err != nil {
+		if err := h.subtractSkippedJobs(x.Context(), preview, *filter); err != nil {
 			return nil, err
 		}
 	}
-	preview.Matched = max(0, cmd.MatchedJobCount-preview.Owned-blocked)
 	return preview, nil
-}
-
-// countJobsWithoutBackoff counts the scheduled jobs that match a filter and that a retry cannot start, because they
-// wait for something other than a delay. It examines the newest MaxInlineDeadLetters scheduled jobs.
-func (h *Handler) countJobsWithoutBackoff(ctx context.Context, filter model.JobFilter) (count int64, err error) {
-	if !slices.Contains(filter.States, job.Scheduled) {
-		return 0, nil
-	}
-
-	filter.States = []job.State{job.Scheduled}
-	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, filter, 0, MaxInlineDeadLetters)
-	for _, j := range jobs {
-		awaitsStep := j.IsSuspended() && !model.HasBackoff(j.Steps.Waits)
-		if awaitsStep || j.Paused != nil || j.JobAhead != 0 || j.IsHeld(h.Machine.Now()) {
-			count++
-		}
-	}
-	return count, err
-}
-
-// countSkippedOwners counts the owned jobs that match a filter, without the children that a parent waits for.
-// It examines the newest MaxInlineDeadLetters of them.
-func (h *Handler) countSkippedOwners(ctx context.Context, filter model.JobFilter) (int64, error) {
-	owned, _, err := h.Machine.Query().CountJobsWithin(ctx, filter, countJobsTimeout)
-	for after, examined := job.ID(0), 0; err == nil && owned > 0 && examined < MaxInlineDeadLetters; {
-		var jobs []*model.Job
-		jobs, after, err = h.Machine.Query().ListJobsWithoutTimeout(ctx, filter, after, MaxDeadLettersPerCommand)
-		for _, j := range jobs {
-			if h.isAwaitedChild(ctx, j) {
-				owned--
-			}
-		}
-		examined += len(jobs)
-		if after == 0 {
-			break
-		}
-	}
-	return max(0, owned), err
 }
 
 // planOperation decodes the request and counts the jobs that match its filter.
