@@ -82,10 +82,9 @@ func (v *runView) requestID(s *step) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// describeRequest returns the message of the approval step s, and the command that approves it.
-func (v *runView) describeRequest(s *step) job.Advice {
-	approve := job.ActionApproveRequest.On(v.run.ID).With("step", s.id).With("request", v.requestID(s))
-	return job.Advisef("%q with %s", v.stepState(s).Reason, approve.AsCommand())
+// approveAction returns the action that approves the current request of the approval step s.
+func (v *runView) approveAction(s *step) job.Action {
+	return job.ActionApproveRequest.On(v.run.ID).With("step", s.id).With("request", v.requestID(s))
 }
 
 // mayHaveAskedBefore reports whether an approval step of v may have made a request other than its current one.
@@ -196,7 +195,8 @@ func (d *Definition) RouteVote(r *model.Run, env Env, m *model.RunMessage) (job.
 		return 0, ambiguousVoteError(s, waiting)
 	case m.Name == "" && waiting[0].mayHaveAskedBefore(r.ID):
 		return 0, job.Errorf(job.Conflict, "ambiguous_approval", "step %s may have asked for approval before, so the vote must name its request", s.id).
-			WithHint("review the run again, and then approve %s, or reject it with the same flags", waiting[0].describeRequest(s))
+			WithHint("review the run again, and then approve %q with %s, or reject it with the same flags",
+				waiting[0].stepState(s).Reason, waiting[0].approveAction(s).AsCommand())
 	case !waiting[0].fitsInRow(m.Payload):
 		return 0, job.Errorf(job.TooLarge, "run_too_large", formTooLargeMessage).
 			WithHint("send a smaller form; store large data elsewhere and pass a reference")

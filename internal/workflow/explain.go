@@ -233,8 +233,8 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) api.Reason {
 		} else if len(handler.Roles) > 0 {
 			approvers = "a user with the role " + strings.Join(handler.Roles, " or ")
 		}
-		return api.Reasonf(api.ReasonStepWait, "%swaiting for approval from %s (%d of %d received)%s. Approve %s.",
-			name, approvers, len(st.Votes), handler.Count, until, v.describeRequest(s))
+		return api.Reasonf(api.ReasonStepWait, "%swaiting for approval from %s (%d of %d received)%s. The request is %q. To approve it, use %s.",
+			name, approvers, len(st.Votes), handler.Count, until, st.Reason, v.approveAction(s).AsCommand())
 	}
 
 	stopping := ""
