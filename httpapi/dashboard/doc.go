@@ -52,7 +52,7 @@
 //   - form-inputs.js: the controls for numbers, lists and JSON; unsaved.js: asks before input is discarded
 //   - job-warnings.js: the warnings that the single and the bulk form of an action share
 //   - chart.js: TimeChart and Sparkline; time-range.js: TimePicker. web/pages/history.js combines them in HistoryCharts.
-//   - ansi.js: ANSI colors in log lines; ndjson.js: resumable NDJSON streams
+//   - ansi.js: ANSI colors in log lines; ndjson.js: resumable NDJSON streams; upload.js: sends a file with progress
 //   - dialog.js: openDialog, confirmDialog; form-dialog.js: openFormDialog; toast.js: toast, toastError
 //   - shortcuts.js: useCommands registers keyboard shortcuts and command palette entries
 //   - router.js: link, navigate, setQuery; changes.js: onChanges, for updates that useResource cannot handle

@@ -7,6 +7,30 @@ import { uploadArtifact } from "../harness.js";
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
 /** @param {Tools} t */
+export async function a_slow_upload_shows_its_progress(t) {
+  const { page, context, api, visit, button, dialog, enter, expectText } = t;
+  const size = 2 << 20;
+  await visit("artifacts");
+  await button("Upload").click();
+  await dialog
+    .getByLabel("File")
+    .setInputFiles({ name: "big.bin", mimeType: "text/plain", buffer: Buffer.alloc(size) });
+  await dialog.getByLabel("Keep for").fill("soon");
+  await enter(button("Upload", dialog));
+  await dialog.getByRole("alert").getByText("retention").waitFor();
+
+  const network = await context.newCDPSession(page);
+  const slow = { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput: size / 5 };
+  await network.send("Network.enable");
+  await network.send("Network.emulateNetworkConditions", slow);
+  await dialog.getByLabel("Keep for").fill("");
+  await enter(button("Upload", dialog));
+  await page.locator(".toast", { hasText: "Uploading big.bin" }).locator('progress[value^="0."]').waitFor();
+  await expectText("Artifact big.bin stored");
+  assert.equal((await api("GET", "/v1/artifacts")).artifacts[0].size, size);
+}
+
+/** @param {Tools} t */
 export async function are_listed_linked_from_jobs_downloaded_and_deleted({ page, api, visit, expectText, runAction }) {
   /**
    * Starts a download and returns the file's name and content.

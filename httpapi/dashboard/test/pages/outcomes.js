@@ -90,6 +90,7 @@ export async function a_blocked_ordering_key_explains_itself(t) {
 
   await visit(`jobs/${front.id}`);
   await expectText("2 jobs with the ordering key acme cannot start");
+  await t.state("retrying");
   await visit(`jobs/${last.id}`);
   await expectText(/has failed 1 of its 9 attempts.*poison event/);
   await button(`Cancel job ${front.id}`).click();
@@ -161,6 +162,7 @@ export async function a_rollback_keeps_its_reason_and_names_an_offline_agent(t) 
   await expectText(/waiting for bee, which is offline. It gives up on that agent in about \d/);
   await page.getByRole("radio", { name: /^bee/ }).check({ force: true });
   await expectText("Rollback job");
+  assert.doesNotMatch(await page.locator("main").innerText(), /use this page/);
 }
 
 /** @param {Tools} t */

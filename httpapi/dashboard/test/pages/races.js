@@ -137,6 +137,7 @@ export async function only_a_saved_channel_changes_its_credential(t) {
 
   await confirm();
   assert.equal(await secretOfChannel(), "CHANNEL_OPS_URL_3");
+  await expectText("The channel no longer uses CHANNEL_OPS_URL");
   assert.deepEqual((await secrets()).slice(0, -1), [...before, theirs]);
 }
 

@@ -174,5 +174,6 @@ export function adviceText({ text, parts }) {
     const isOpen = !offer.filter && globalThis.location?.hash.split("?")[0] === "#/" + offer.page.join("/");
     return isOpen && !control ? "this page" : `“${control ?? offer.view}”`;
   });
-  return words?.join("") ?? text;
+  // A sentence that only directs the user to the open page is left out.
+  return words?.join("").replace(/ To [^.]*, use this page\./, "") ?? text;
 }

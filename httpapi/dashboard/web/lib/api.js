@@ -5,6 +5,7 @@ import { signal } from "./ui.js";
 import { adviceText } from "./advice-kinds.js";
 import { unwrapEnvelope } from "./envelope.js";
 import { parseJson } from "./json.js";
+import { uploadFile } from "./upload.js";
 
 /** @import { ApiRequest, BodyOf, ExpandedPath, Method, Path, PathValues, Pattern, QueryOf, ResponseOf } from "./routes.js" */
 
@@ -86,8 +87,9 @@ export function queryString(query) {
  * is not 2xx.
  * @param {ApiRequest} call
  * @param {AbortSignal} [signal]
+ * @param {(fraction: number) => void} [onProgress]  Receives the progress of sending call.file. signal does not abort that.
  */
-export async function fetchResponse(call, signal) {
+export async function fetchResponse(call, signal, onProgress) {
   /** @type {RequestInit} */
   const init = {
     method: call.method,
@@ -102,11 +104,14 @@ export async function fetchResponse(call, signal) {
     init.body = JSON.stringify(call.body);
   }
   if (call.text !== undefined) init.body = call.text;
-  if (call.file) init.body = call.file;
   if (call.method === "POST" && call.path.startsWith("/v1/cluster/")) headers["Prefer"] = "keep-alive";
   let response;
   try {
-    response = await unwrapEnvelope(await fetch(call.path.slice(1) + queryString(call.query), init));
+    const { method, file } = call;
+    const url = call.path.slice(1) + queryString(call.query);
+    response = await unwrapEnvelope(
+      await (file ? uploadFile(url, { method, headers, file }, onProgress) : fetch(url, init)),
+    );
   } catch (err) {
     if (signal?.aborted) throw err;
     throw new Problem({ status: 0, detail: "Cannot reach the node." });

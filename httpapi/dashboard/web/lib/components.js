@@ -83,6 +83,7 @@ const stateColors = {
   pending: "waiting",
   scheduled: "waiting",
   suspended: "waiting",
+  retrying: "waiting",
   held: "waiting",
   agent_lost: "waiting",
   paused: "waiting",

@@ -10,10 +10,12 @@ export const isSuspension = (a) => a.outcome === "suspended" || a.outcome === "r
 export const usesSteps = (job) => Boolean(job.steps ?? job.attempts?.some(isSuspension));
 
 /** @param {Api<"Job">} job */
-export function stateLabel({ state, steps }) {
+export function stateLabel({ state, steps, failures, paused, attempts }) {
   if (state !== "scheduled") return state;
   if (steps?.sagas?.rollback) return "rolling_back";
-  return steps?.suspended ? "suspended" : state;
+  if (steps?.suspended) return "suspended";
+  const hasFailed = ["failed", "timed_out"].includes(attempts?.at(-1)?.outcome ?? "");
+  return failures && hasFailed && !paused ? "retrying" : state;
 }
 
 /**

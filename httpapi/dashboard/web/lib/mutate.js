@@ -77,12 +77,18 @@ export async function mutate(request, form) {
 
   /** @type {ReturnType<typeof toast> | undefined} */
   let notice;
-  const text = "Waiting for the cluster to confirm your change…";
-  const timer = setTimeout(() => (notice = toast({ kind: "busy", text })), noticeDelay);
+  /** @type {import("./toast.js").Toast} */
+  let status = { kind: "busy", text: "Waiting for the cluster to confirm your change…" };
+  const timer = setTimeout(() => (notice = toast(status)), noticeDelay);
+  const onProgress = (/** @type {number} */ progress) => {
+    status = { kind: "busy", text: `Uploading ${call.file?.name}…`, progress };
+    notice?.(status);
+  };
   try {
     const { body, isReplayed } = await sendWithRetries(
       { ...call, headers: { ...call.headers, [requestIdHeader]: id } },
       !!repeated,
+      onProgress,
     );
     if (repeated && isReplayed && !(form && form === repeated.form)) throw alreadyApplied();
     unconfirmed = null;
@@ -102,14 +108,16 @@ export async function mutate(request, form) {
  * @template R
  * @param {ApiRequest<R>} call
  * @param {boolean} isRepetition  Whether the user is repeating a write whose outcome is unknown.
+ * @param {(fraction: number) => void} onProgress
  */
-async function sendWithRetries(call, isRepetition) {
+async function sendWithRetries(call, isRepetition, onProgress) {
   const end = Date.now() + retryTimeout;
   const mayTakeLong = !!call.file || call.path.startsWith("/v1/cluster/");
   let isUnknown = false;
   for (;;) {
     try {
-      const response = await fetchResponse(call, mayTakeLong ? undefined : AbortSignal.timeout(responseTimeout));
+      const timeout = mayTakeLong ? undefined : AbortSignal.timeout(responseTimeout);
+      const response = await fetchResponse(call, timeout, onProgress);
       const body = /** @type {R} */ (await readJson(response));
       const deduplication = response.headers.get("Orrery-Deduplication");
       if (body && deduplication) deduplications.set(body, deduplication);

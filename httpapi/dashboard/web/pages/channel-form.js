@@ -7,6 +7,8 @@ import { cliFlags, get, path, request, send } from "../lib/api.js";
 import { openDialog } from "../lib/dialog.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { atRevision, mutate } from "../lib/mutate.js";
+import { link, navigate } from "../lib/router.js";
+import { toast } from "../lib/toast.js";
 import { patternList, showOnce } from "./access-list.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -103,6 +105,22 @@ async function createSecret(preferredName, value) {
   return mutate(request("PUT", path("/v1/secrets/{name}", name), { body: { value } }));
 }
 
+/**
+ * Names the secrets that an edit has taken out of a channel. They are not deleted, because a job or a workflow may use
+ * them, and their values could not be recovered.
+ * @param {Channel} before
+ * @param {Channel} after
+ */
+function reportUnusedSecrets(before, after) {
+  const names = secretsOf(before).filter((name) => name && !secretsOf(after).includes(name));
+  if (!names.length || !hasPermission("admin")) return;
+  toast({
+    text: `The channel no longer uses ${names.join(" and ")}`,
+    detail: "A secret is kept until you delete it.",
+    action: { label: "View secrets", run: () => navigate(link("secrets")) },
+  });
+}
+
 /** @returns {Promise<string | undefined>} */
 const chooseType = () =>
   openDialog(
@@ -180,6 +198,7 @@ export async function editChannel(channel) {
     cli: (value) => ["channel", "set", nameOf(value), ...cliFlags({ ...specOf(value), to: value.to?.join(",") })],
     done: "Channel saved",
   });
+  if (saved && channel) reportUnusedSecrets(channel, saved);
   if (stored.has(key)) await showOnce("Signing key", key, "Copy it to the receiver now. You cannot see it again.");
   return saved !== undefined;
 }
