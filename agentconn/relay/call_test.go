@@ -97,8 +97,8 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 		cancel, read := errors.New("enough"), 0
 		err = c.nodes[0].relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: []*model.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ model.Key, m *wire.Message) error {
 			synctest.Wait()
-			if ahead := int(sent.Load()) - read; ahead > 2<<20 {
-				t.Errorf("the handler is %d bytes ahead of the caller, want at most 2 MiB", ahead)
+			if ahead := int(sent.Load()) - read; ahead > 3<<20 { // the largest reply window is 2 MiB, and buffers hold a little more
+				t.Errorf("the handler is %d bytes ahead of the caller, want at most 3 MiB", ahead)
 				return cancel
 			}
 			if read += len(m.Chunk.Bytes); read > 8<<20 {
