@@ -71,7 +71,7 @@ var rejected = map[string]struct{ sample, unless string }{
 var otherFields = map[string]string{
 	"translated or checked by the importer": "ID Namespace ReadyAt DependsOn WaitingFor Collect Collected",
 	"set only on a skipped job":             "Result ResultBytes ResultDiscarded CancelRequested CancelReason",
-	"set only with Steps":                   "Ledger Locks",
+	"set only with Steps":                   "Ledger Locks KeepsKeysFor",
 	"set only with Parent":                  "RetriedAlone",
 	"set only with RunStep":                 "Workflow RestoresAgent MinRetention",
 	"set only with Schedule":                "Tick AwaitsTurn",
