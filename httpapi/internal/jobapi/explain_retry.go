@@ -57,6 +57,10 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 	hasDiverged := origin.OwnError() != nil && origin.OwnError().Kind == job.DivergedKind
 
 	switch {
+	case isRefused && root.EndedByRollback() != nil:
+		advice := api.RetryAdvice{Job: root.ID}
+		advice.From = refusal.Step
+		e.advise(advice, "runs the whole saga again")
 	case hasDiverged && !isRefused:
 		if h.checkVisible(ctx, viewer, e, origin.ID) {
 			e.explainDivergence(origin, step)
