@@ -453,7 +453,7 @@ func (z *PruneEnrollments) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 			if cap(z.IDs) >= int(zb0002) {
-				z.IDs = z.IDs[:zb0002]
+				z.IDs = (z.IDs)[:zb0002]
 			} else {
 				z.IDs = make([]string, zb0002)
 			}
