@@ -103,6 +103,7 @@ type message struct {
 	Types      []string        `json:"types"`
 	Result     json.RawMessage `json:"result"`
 	Error      *string         `json:"error"`
+	Snooze     *retryDelay     `json:"snooze"`
 	Log        *string         `json:"log"`
 	Progress   *float64        `json:"progress"`
 	Part       json.RawMessage `json:"part"`
@@ -119,13 +120,17 @@ type message struct {
 	RetryAfter *retryDelay `json:"retry_after"`
 }
 
-// retryDelay is a duration string or a number of seconds in JSON.
+// delayFormats describes the JSON forms of a retryDelay in an error.
+const delayFormats = `a number of seconds or a duration such as "5m"`
+
+// retryDelay is a duration string or a number of seconds in JSON. The number may be quoted, because
+// handlers copy it from a Retry-After header.
 type retryDelay job.Duration
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (d *retryDelay) UnmarshalJSON(b []byte) error {
 	var seconds float64
-	if json.Unmarshal(b, &seconds) != nil {
+	if json.Unmarshal(bytes.Trim(b, `"`), &seconds) != nil {
 		return json.Unmarshal(b, (*job.Duration)(d))
 	}
 	*d = retryDelay(min(max(seconds, 0)*float64(job.Second), float64(job.MaxDuration)))
@@ -170,8 +175,7 @@ func parseMessage(data []byte, decode messageDecoder) (message, error) {
 // is a success, it returns that success with its result marked as unusable. Otherwise it returns original.
 func (decode messageDecoder) asUnusableSuccess(repaired []byte, reason string, original error) (message, error) {
 	m, err := decode(repaired)
-	isSuccess := err == nil && m.Result != nil && m.Error == nil && m.Part == nil
-	if !isSuccess {
+	if err != nil || !m.isSuccess() || m.Part != nil {
 		return message{}, original
 	}
 	return message{ID: m.ID, Fence: m.Fence, Result: m.Result, unusable: wire.UnusableResult(reason)}, nil
@@ -220,7 +224,8 @@ func describeJSONError(err error) error {
 		"id":          "an integer",
 		"fence":       "an integer",
 		"permanent":   "true or false",
-		"retry_after": `a number of seconds or a duration such as "5m"`,
+		"retry_after": delayFormats,
+		"snooze":      delayFormats,
 	}
 	return fmt.Errorf("%q must be %s", field, cmp.Or(want[field], "a string"))
 }
@@ -255,8 +260,11 @@ func (r *reporter) record(ctx context.Context, j *agent.RawJob, m *message) {
 	}
 }
 
-// isFinal reports whether the message is a job's result or error.
-func (m *message) isFinal() bool { return m.Result != nil || m.Error != nil }
+// isFinal reports whether the message ends the attempt.
+func (m *message) isFinal() bool { return m.Result != nil || m.Error != nil || m.Snooze != nil }
+
+// isSuccess reports whether the message completes the job. An error or a snooze overrides a result.
+func (m *message) isSuccess() bool { return m.Result != nil && m.Error == nil && m.Snooze == nil }
 
 // needsID reports whether the message would give a wrong answer if it reached another job.
 func (m *message) needsID() bool {
@@ -268,17 +276,25 @@ func (m *message) matches(a *assignment) bool {
 	return cmp.Or(m.ID, a.id) == a.id && cmp.Or(m.Fence, a.job.Fence) == a.job.Fence
 }
 
-// outcome converts a final message to the handler's return values. An error overrides a result.
+// outcome converts a final message to the handler's return values. The error of a snooze is its reason.
 func (m *message) outcome() (any, error) {
 	if m.unusable != "" {
 		return m.unusable, nil
 	}
-	if m.Error == nil {
+	if m.Error == nil && m.Snooze == nil {
 		return job.JSON(m.Result), nil
 	}
 
-	err := newHandlerError(m.Kind, "%s", *m.Error)
-	if m.RetryAfter != nil {
+	failure := &agent.Error{Kind: m.Kind}
+	if m.Error != nil {
+		failure.Message = *m.Error
+	}
+
+	var err error = failure
+	switch {
+	case m.Snooze != nil:
+		failure.Err = agent.Snooze(job.Duration(*m.Snooze).Duration())
+	case m.RetryAfter != nil:
 		err = agent.RetryAfter(err, job.Duration(*m.RetryAfter).Duration())
 	}
 	if m.Permanent {

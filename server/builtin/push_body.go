@@ -117,6 +117,7 @@ func (o jsonObject) message() message {
 		Result:     o["result"],
 		Part:       o["part"],
 		Checkpoint: o["checkpoint"],
+		Snooze:     fieldAs[*retryDelay](o, "snooze"),
 		Log:        fieldAs[*string](o, "log"),
 		Level:      fieldAs[string](o, "level"),
 		Progress:   fieldAs[*float64](o, "progress"),
@@ -134,6 +135,12 @@ func (o jsonObject) message() message {
 		}
 	default: // use the error's text, or derive one if the error is not a string
 		msg.Error = cmp.Or(fieldAs[*string](o, "error"), new(o.reason()))
+	}
+
+	// Ignoring an invalid snooze would complete the job if the message also has "result":null.
+	wantsSnooze := !slices.Contains([]string{"", "null", "false"}, string(o["snooze"]))
+	if wantsSnooze && msg.Snooze == nil {
+		msg.Error = new(`"snooze" must be ` + delayFormats)
 	}
 	return msg
 }
@@ -153,6 +160,8 @@ func (o jsonObject) isUnmistakableMessage() bool {
 	}
 
 	switch {
+	case msg.Snooze != nil:
+		return true
 	case msg.Error != nil:
 		hasOnlyRetryAfter := msg.RetryAfter != nil && fieldCount == 2
 		return msg.Kind != "" || o["permanent"] != nil || hasOnlyRetryAfter

@@ -47,7 +47,7 @@ type pushResponse struct {
 	status int
 	header http.Header
 
-	final    *message   // the handler's result or error
+	final    *message   // the handler's result, error or snooze
 	reports  int        // the number of messages before the final one
 	object   jsonObject // the last JSON object
 	invalid  error      // why the last malformed object was skipped
@@ -176,7 +176,9 @@ func (r *pushResponse) isSuccess() bool { return r.status/100 == 2 }
 
 func (r *pushResponse) isReady() bool { return r.isSuccess() && string(r.object["ready"]) == "true" }
 
-func (r *pushResponse) hasResult() bool { return r.final != nil && r.final.Error == nil }
+func (r *pushResponse) hasResult() bool {
+	return r.final != nil && r.final.Error == nil && r.final.Snooze == nil
+}
 
 // acceptLooseResult accepts a response that ends with {"Result":...}, because .NET capitalizes names.
 // It rejects {}, which JavaScript sends for an undefined error as well as for an undefined result.
@@ -186,8 +188,8 @@ func (r *pushResponse) acceptLooseResult() {
 		return
 	}
 
-	msg := jsonObject{"result": r.object["Result"], "error": r.object["Error"]}.message()
-	if msg.Result != nil && msg.Error == nil && msg.validateUTF8() == nil {
+	msg := jsonObject{"result": r.object["Result"], "error": r.object["Error"], "snooze": r.object["Snooze"]}.message()
+	if msg.isSuccess() && msg.validateUTF8() == nil {
 		r.final = &msg
 	}
 }
@@ -228,7 +230,7 @@ func (r *pushResponse) outcome() (any, error) {
 			err = &wire.NotStartedError{Err: err}
 		}
 	}
-	if r.final.RetryAfter != nil { // the message's own delay takes precedence over the Retry-After header
+	if r.final.RetryAfter != nil || r.final.Snooze != nil { // the message's own delay takes precedence over the Retry-After header
 		return nil, err
 	}
 	return nil, withRetryAfter(err, r.header)

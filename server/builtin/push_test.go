@@ -94,6 +94,8 @@ func describePush(o jobOutcome) string {
 		return "permanent " + o.Error.Kind
 	case o.Unknown != nil:
 		return "held " + o.Error.Kind
+	case o.Outcome == "snoozed" && o.Error.RetryAfterMillis == 0:
+		return o.Error.Kind + " for " + (time.Duration(o.SnoozeMillis) * time.Millisecond).String()
 	case o.Error.RetryAfterMillis > 0:
 		return o.Error.Kind + " after " + (time.Duration(o.Error.RetryAfterMillis) * time.Millisecond).String()
 	}
@@ -144,6 +146,14 @@ func TestPushResponses(t *testing.T) {
 		{200, "", `{"Result":null,"Error":"full"}`, noResult, "full"},
 		{200, "", "{}", noResult, "undefined"},
 		{500, "", "{}", failed, ""},
+
+		{200, "", `{"snooze":"5m"}`, "snoozed for 5m0s", ""},
+		{200, "", `{"result":null,"error":null,"snooze":"30"}`, "snoozed for 30s", ""},
+		{429, "Retry-After:90", `{"snooze":1.5,"error":"quota of hunter5","kind":"mail"}`, "mail for 1.5s", "quota of ***"},
+		{503, "", `{"snooze":60}`, "snoozed for 1m0s", ""},
+		{200, "", `{"result":1,"snooze":false}`, "completed 1", ""},
+		{200, "", `{"result":null,"snooze":"soon"}`, "failed error", "number of seconds"},
+		{200, "", `{"Result":null,"Snooze":60}`, noResult, ""},
 
 		{0, "", "", held, ""},
 		{200, "Transfer-Encoding:chunked", `{"log":"a"}{}`, held, "undefined"},

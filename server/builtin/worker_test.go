@@ -149,6 +149,8 @@ func TestWorkerErrors(t *testing.T) {
 		`send '{"Result":1}'`:                        `unknown field "Result"`,
 		`send '{"types":["sh"]}'`:                    `"types" again`,
 		`ok '1,"fence":"5"'`:                         `"fence" must be an integer`,
+		`send '{"snooze":60}'`:                       `no "id"`,
+		`send '{"snooze":"soon",'$id'}'`:             `"snooze" must be a number of seconds`,
 		`ok '1,"fence":6'`:                           "differs from the job's",
 		`printf $P; head -c 5000000 /dev/zero; echo`: "too large",
 		`exec sleep 1000 >&-`:                        "the worker exited",
@@ -170,6 +172,25 @@ func TestWorkerErrors(t *testing.T) {
 	}
 	if e := n.runShell(`echo crash >&2; exit 3`).Error; e.Message != "crash\nthe worker exited: exit status 3" {
 		t.Errorf("got %+v, want only this job's stderr", e)
+	}
+}
+
+func TestWorkerSnoozesJob(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	for fields, want := range map[string]string{
+		`"snooze":"1m"`:               "snoozed: snoozed for 1m0s",
+		`"snooze":60`:                 "snoozed: snoozed for 1m0s",
+		`"snooze":"60","result":null`: "snoozed: snoozed for 1m0s",
+		`"snooze":60,"error":"over quota","kind":"mail"`: "mail: over quota",
+	} {
+		o := n.runShell(`send '{` + fields + `,'$id'}'`)
+		if o.Outcome != "snoozed" || o.SnoozeMillis != 60_000 {
+			t.Fatalf("%s: got %s for %d ms, want snoozed for a minute", fields, o.Outcome, o.SnoozeMillis)
+		}
+		if got := o.Error.Kind + ": " + o.Error.Message; got != want {
+			t.Errorf("%s: got the reason %q, want %q", fields, got, want)
+		}
 	}
 }
 

@@ -82,6 +82,14 @@ def worker_process(b: Bench, n: int) -> None:
         b.api.await_jobs(n)
 
 
+@case("http/worker-process-snooze", 200)
+def worker_process_snooze(b: Bench, n: int) -> None:
+    b.agent(f"--worker={sys.executable} {Path(__file__).parent.parent / 'drivers/worker.py'}")
+    with b.timed():
+        b.api.submit(b.job("bench.echo", payload="snooze") for _ in range(n))
+        b.api.await_jobs(n, "scheduled")
+
+
 @case("http/push-and-http-jobs", 100)
 def push(b: Bench, n: int) -> None:
     address, received = b.cleanup.enter_context(endpoint())
