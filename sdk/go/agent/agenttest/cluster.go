@@ -51,6 +51,8 @@ type simJob struct {
 	history []wire.CompletedStep
 	steps   map[string]*step
 	sagas   sagaLedger
+	// endedByRollback is set if the job got its result after a complete rollback.
+	endedByRollback bool
 	// awaited names the steps that the job was last suspended for.
 	awaited []string
 	// isShielded is set if the cluster must not cancel those steps.

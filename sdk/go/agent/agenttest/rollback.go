@@ -84,6 +84,7 @@ func (c *cluster) advanceRollback(r *rollback) {
 	case failure != nil:
 		c.finish(j, failure)
 	case r.result != nil:
+		j.endedByRollback = true
 		c.finish(j, r.result)
 	default:
 		j.sagas.rolledBack = append(j.sagas.rolledBack, j.sagas.abandoned...)
@@ -139,6 +140,7 @@ func (r *rollback) doubt() string {
 		}
 		recorded := r.job.step(s.Step)
 		isDone := recorded.outcome != nil && recorded.outcome.Error == nil
+		wasInterrupted := s.isCalling || s.wasInterrupted || slices.ContainsFunc(recorded.children, (*simJob).wasCancelledMidway)
 		hasUnknownChild := false
 		for _, child := range recorded.children {
 			isDone = isDone || child.result.Outcome == "completed"
@@ -148,11 +150,16 @@ func (r *rollback) doubt() string {
 		switch {
 		case isDone && s.Expected:
 			return fmt.Sprintf("step %q has done work for which no compensation is stored", s.Step)
-		case hasUnknownChild || (!isDone && (s.isCalling || s.wasInterrupted)):
+		case hasUnknownChild || (!isDone && wasInterrupted):
 			return fmt.Sprintf("step %q was interrupted, and may have done its work", s.Step)
 		}
 	}
 	return ""
+}
+
+// wasCancelledMidway reports whether the finished job was cancelled outside a saga, after a step or the start of a child.
+func (j *simJob) wasCancelledMidway() bool {
+	return j.result.Outcome == "cancelled" && !j.endedByRollback && len(j.endedSteps)+len(j.children) > 0
 }
 
 // mayRollBackAfter reports whether the job was cancelled, has timed out, or has ended after an error left its block.

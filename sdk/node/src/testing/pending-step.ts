@@ -8,6 +8,8 @@ export interface ChildJob {
 	readonly hasEnded: boolean;
 	/** Whether it has a saga that is neither finished nor rolled back. */
 	readonly owesWork: boolean;
+	/** Whether it was cancelled outside a saga, after a step or the start of a child. */
+	readonly wasCancelledMidway: boolean;
 	cancel(): void;
 }
 

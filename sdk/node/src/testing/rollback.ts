@@ -55,6 +55,7 @@ function doubtAboutStep(store: StepStore, step: SagaStep): string | undefined {
 		return `step "${step.name}" has done work for which no compensation is stored`;
 	}
 
-	const isUnknown = children.some(({ owesWork }) => owesWork) || (!isDone && (step.isCalling || step.wasInterrupted));
+	const wasInterrupted = step.isCalling || step.wasInterrupted || children.some((child) => child.wasCancelledMidway);
+	const isUnknown = children.some(({ owesWork }) => owesWork) || (!isDone && wasInterrupted);
 	return isUnknown ? `step "${step.name}" was interrupted, and may have done its work` : undefined;
 }

@@ -69,6 +69,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	#cancelledInSaga = false;
 	/** The rollback in progress, the child that it waits for, and the job's outcome afterward. */
 	#rollback: { steps: ReturnType<typeof rollBack>; child?: ChildJob; outcome: Outcome | undefined } | undefined;
+	#endedByRollback = false;
 	#stopReason: StopReason | undefined;
 
 	constructor(
@@ -103,6 +104,11 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	get owesWork(): boolean {
 		return this.#store.sagas.steps.size > 0;
+	}
+
+	get wasCancelledMidway(): boolean {
+		const hasBegunWork = this.#store.history.length + this.run.children.length > 0;
+		return this.run.outcome === "cancelled" && !this.#endedByRollback && hasBegunWork;
 	}
 
 	/** The timeout starts again when the cancellation is delivered. */
@@ -399,6 +405,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (next.value) {
 			this.#finish({ outcome: "failed", error: next.value });
 		} else if (rollback.outcome) {
+			this.#endedByRollback = true;
 			this.#finish(rollback.outcome);
 		}
 	}
