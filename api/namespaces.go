@@ -31,7 +31,7 @@ type NamespaceList struct {
 
 // QuotaLimits is the body of PUT /v1/namespaces/{name}/quotas. Zero means that a quota is not set.
 type QuotaLimits struct {
-	// PendingJobs is the maximum number of pending and scheduled jobs.
+	// PendingJobs is the maximum number of pending and scheduled jobs, and of dead letters that owe a rollback.
 	PendingJobs int64 `json:"pending_jobs,omitempty"`
 	// UnfinishedRuns is the maximum number of unfinished workflow runs, not counting child runs.
 	UnfinishedRuns int64 `json:"unfinished_runs,omitempty"`

@@ -73,6 +73,8 @@ type QueueInfo struct {
 	Removed bool `msg:"r,omitempty"`
 	// AwaitingOrder counts the scheduled jobs that have a job ahead of them.
 	AwaitingOrder int64 `msg:"o,omitempty"`
+	// OwingRollback counts the dead letters that owe a rollback.
+	OwingRollback int64 `msg:"b,omitempty"`
 }
 
 // JobTypeCounts holds the counts for one job type in one queue: the number of jobs in each state, and

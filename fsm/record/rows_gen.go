@@ -963,8 +963,8 @@ func (z *LogManifest) Msgsize() (s int) {
 func (z *QueueInfo) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Removed == false {
 		zb0001Len--
@@ -973,6 +973,10 @@ func (z *QueueInfo) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.AwaitingOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.OwingRollback == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1001,6 +1005,11 @@ func (z *QueueInfo) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt64(o, z.AwaitingOrder)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendInt64(o, z.OwingRollback)
 		}
 	}
 	return
@@ -1060,6 +1069,12 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AwaitingOrder")
 				return
 			}
+		case "b":
+			z.OwingRollback, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OwingRollback")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1074,7 +1089,7 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *QueueInfo) Msgsize() (s int) {
-	s = 1 + 2 + z.Queue.Msgsize() + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.BoolSize + 2 + msgp.Int64Size
+	s = 1 + 2 + z.Queue.Msgsize() + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

@@ -29,7 +29,7 @@ var filters = map[string]func(string) string{
 
 var quotaRemedies = map[string]string{
 	job.QuotaAgents:               "stop another agent",
-	job.QuotaPendingJobs:          "wait for jobs to start, or cancel some",
+	job.QuotaPendingJobs:          "wait for jobs to start, cancel some, or roll back undecided sagas",
 	job.QuotaResidentBytes:        "delete unused schedules, job types, queues and agents",
 	job.QuotaStoredBytes:          "delete finished jobs and runs, or shorten their retention",
 	job.QuotaStreams:              "close some streams, calls or waiting requests, or use another node",

@@ -53,7 +53,7 @@ func (t *QueueTable) update(key model.Key, change func(*record.QueueInfo)) {
 			q.Queue = EmptyQueue(key)
 		}
 
-		waiting := func() int64 { return q.CountsByState[job.Scheduled] + q.CountsByState[job.Pending] }
+		waiting := func() int64 { return q.CountsByState[job.Scheduled] + q.CountsByState[job.Pending] + q.OwingRollback }
 		before := waiting()
 		change(q)
 		if n := waiting() - before; n != 0 {
@@ -92,12 +92,19 @@ func (t *QueueTable) Remove(key model.Key) {
 func (t *QueueTable) UpdateJobCounts(old, next *model.Job) {
 	if next != nil {
 		t.update(next.QueueKey(), func(q *record.QueueInfo) {
-			q.CountsByState[next.State]++
+			countJob(q, next, 1)
 			q.Removed = false
 		})
 	}
 	if old != nil {
-		t.update(old.QueueKey(), func(q *record.QueueInfo) { q.CountsByState[old.State]-- })
+		t.update(old.QueueKey(), func(q *record.QueueInfo) { countJob(q, old, -1) })
+	}
+}
+
+func countJob(q *record.QueueInfo, j *model.Job, n int64) {
+	q.CountsByState[j.State] += n
+	if j.OwesRollback() {
+		q.OwingRollback += n
 	}
 }
 

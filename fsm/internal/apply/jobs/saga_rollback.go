@@ -230,7 +230,7 @@ func (a *Controller) rollBackJob(c *command.RollBackJob, r *command.Result) *job
 	if old.IsRollingBack() {
 		return nil
 	}
-	if !old.State.Terminal() || !old.InSaga() {
+	if !old.OwesRollback() && (!old.State.Terminal() || !old.InSaga()) { // a retry may have discarded every step
 		return fact.NothingToRollBack.Reject(old.ID, old.State)
 	}
 

@@ -193,9 +193,10 @@ func countSagaChild(j *model.Job, name string, old, next *job.Child) {
 	step.HasCompletedChild = step.HasCompletedChild || next.State == job.Completed
 }
 
-// rewindSagas applies a retry that runs the handler again to the saga blocks of j.
-func rewindSagas(j *model.Job, plan *retryplan.JobPlan) {
-	if j.Ledger.Sagas == nil {
+// continueSagas lets the handler of a retried job continue its blocks. It is separate from rewindSagas, because a
+// descendant is rewound long before it runs again, and must stay undecided in case its parent never resumes it.
+func continueSagas(j *model.Job) {
+	if j.Ledger == nil || j.Ledger.Sagas == nil {
 		return
 	}
 
@@ -207,7 +208,16 @@ func rewindSagas(j *model.Job, plan *retryplan.JobPlan) {
 	sagas.Abandoned = nil
 	sagas.CancelRequested = false
 	j.Ledger.Sagas = &model.SagaLedger{Compensations: j.Ledger.Sagas.Compensations}
+	dropEmptySagas(j)
+}
 
+// rewindSagas applies a retry that runs the handler again to the saga steps of j.
+func rewindSagas(j *model.Job, plan *retryplan.JobPlan) {
+	if j.Ledger.Sagas == nil {
+		return
+	}
+
+	sagas := j.EditSagas()
 	removeSagaSteps(j, func(step job.SagaStep) bool { return plan.Discards(step.Name) })
 	for i := range sagas.Steps {
 		sagas.Steps[i].After = plan.Renumber(sagas.Steps[i].After)
