@@ -90,6 +90,11 @@ func (j *Job) IsRollingBack() bool { return j.Steps.SagaState().Rollback != nil 
 //apigen:public
 func (j *Job) OwesRollback() bool { return j.Steps.SagaState().Rollback != nil && j.State.DeadLetter() }
 
+// HasUnsettledSaga reports whether j owes a rollback, or has compensations that a forced cancellation skipped.
+func (j *Job) HasUnsettledSaga() bool {
+	return j.OwesRollback() || j.State.Terminal() && len(j.Sagas().Owed()) > 0
+}
+
 // ResumesRollback reports whether a retry of j continues its rollback instead of its handler.
 func (j *Job) ResumesRollback() bool {
 	rollback := j.Sagas().Rollback

@@ -1,6 +1,8 @@
 package jobapi
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -40,7 +42,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 			Permission:  access.Operate,
 			Summary:     "Delete a finished job",
 			Description: "Also deletes the job's attempts, log and idempotency key. " +
-				"Returns 409 (rollback_owed), with the steps that are not undone, if the job's saga is undecided or its rollback has stopped.",
+				"Returns 409 (rollback_owed), with the steps that are not undone, if the job's saga is undecided, or its rollback has stopped or was skipped by a forced cancellation.",
 			Params:      []rest.Param{{Name: "force", Kind: "boolean", Doc: "Delete the job even if it owes a rollback."}},
 			Revision:    h.revision,
 			Returns:     "The job was deleted.",
@@ -137,6 +139,15 @@ func checkRevision(x *rest.Exchange, j *model.Job) error {
 	return rest.PreconditionFailed(wording.Error(fact.JobModified.Reject(j.ID, j.Rev)), j.Rev)
 }
 
+// checkSagaSettled rejects a deletion that would discard compensations. The Delete command alone would allow that after
+// a forced cancellation, because retention must be able to delete such a job.
+func checkSagaSettled(j *model.Job, force bool) error {
+	if force || !j.HasUnsettledSaga() {
+		return nil
+	}
+	return wording.Error(fact.RollbackOwed.Reject(j.ID, fact.Names(j.Sagas().Owed())))
+}
+
 func (h *Handler) deleteJob(x *rest.Exchange) error {
 	// Check the job's namespace here, because the Delete command ignores namespaces.
 	j, rejection := h.FindJob(x, x.ID)
@@ -148,6 +159,9 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 		// The command has no revision, but skips a job that finishes again after this check.
 		cmd.FinishedBy = max(j.FinishedAt, 1)
 		rejection = checkRevision(x, j)
+	}
+	if rejection == nil {
+		rejection = checkSagaSettled(j, cmd.Force)
 	}
 	res, err := h.ProposeChecked(x, 0, cmd, rejection)
 	if err != nil {
@@ -162,11 +176,8 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if err := checkRevision(x, j); err != nil {
+	if err := cmp.Or(checkRevision(x, j), checkSagaSettled(j, cmd.Force)); err != nil {
 		return err
-	}
-	if j.OwesRollback() && !cmd.Force {
-		return wording.Error(fact.RollbackOwed.Reject(j.ID, fact.Names(j.Sagas().Owed())))
 	}
 	if j.KeepsKeys() {
 		return job.Errorf(job.Conflict, "job_keeps_keys",

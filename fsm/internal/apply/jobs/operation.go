@@ -155,7 +155,7 @@ func (a *operationApplier) applyOperationToJob(op *model.Operation, id job.ID) {
 	case job.BulkRetry:
 		err = a.retry(op, id)
 	case job.BulkDelete:
-		if j := a.jobs.Find(id); j != nil && j.OwesRollback() {
+		if j := a.jobs.Find(id); j != nil && j.HasUnsettledSaga() {
 			err = fact.RollbackOwed.Reject(id, fact.Names(j.Sagas().Owed()))
 			break
 		}
