@@ -60,8 +60,9 @@ func (a *KeyKeeper) TrackJob(old, next *model.Job) {
 		parent = old.RunStep.Run
 	}
 
+	mayHaveChildren := old.Trimmed || old.Ledger != nil && old.Ledger.Children > 0
 	switch {
-	case next == nil && old.Ledger != nil && old.Ledger.Children > 0:
+	case next == nil && mayHaveChildren:
 		a.queue(0, parent)
 	case next != nil && next.State.Terminal():
 		a.queue(old.ID, parent)

@@ -50,6 +50,23 @@ func TestRetryKeepsPlaceOfJobThatKeepsItsKey(t *testing.T) {
 	parent.WantJobState(next, job.Pending)
 }
 
+func TestDeletionOfTrimmedChildFreesKeptKeys(t *testing.T) {
+	f := newSagaFixture(t, func(s *model.Spec) { s.OrderingKey = "site" })
+	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	child.child(child.spawn(child.childPage(job.StepInvoke, 1))[0])
+	child.complete("1")
+	f.complete("1")
+	if !f.Job(f.id).KeepsKeys() {
+		t.Fatal("the job does not keep its key for its grandchild")
+	}
+
+	f.MustApply(&command.Delete{Jobs: []job.ID{child.id}, Trim: true})
+	f.MustApply(&command.Delete{Jobs: []job.ID{child.id}})
+	if f.Job(f.id).KeepsKeys() {
+		t.Error("the job keeps its key for a descendant that can no longer reach it")
+	}
+}
+
 func TestKeysAreKeptForGrandchild(t *testing.T) {
 	for _, deletesChild := range []bool{false, true} {
 		t.Run("", func(t *testing.T) {

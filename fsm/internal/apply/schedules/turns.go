@@ -54,7 +54,7 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 	case next.State.Terminal():
 		next.AwaitsTurn = false
 	case old.State.Terminal(): // the job is being retried
-		next.AwaitsTurn = a.enqueueReopened(next.ScheduleKey(), next.ID)
+		next.AwaitsTurn = a.enqueueReopened(next.ScheduleKey(), next.ID, old.KeepsKeys())
 	}
 
 	if next.AwaitsTurn {
@@ -85,7 +85,8 @@ func (a *TurnQueue) GateRun(old, next *model.Run) {
 	case next.State != job.RunPending:
 		next.AwaitsTurn = false
 	case old.State.Ended():
-		next.AwaitsTurn = a.enqueueReopened(key, next.ID)
+		const holdsKeys = false
+		next.AwaitsTurn = a.enqueueReopened(key, next.ID, holdsKeys)
 	}
 
 	if old.AwaitsTurn && !next.AwaitsTurn {
@@ -102,7 +103,8 @@ func needsAdmission(r *model.Run) bool {
 }
 
 // enqueueReopened makes a retried job or run wait if its schedule is busy, and reports whether it has to wait.
-func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID) bool {
+// A job that holds keys goes first. Otherwise, a job that needs those keys would get the turn, and never finish.
+func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID, holdsKeys bool) bool {
 	row := a.scheduleRows.Row(key)
 	if row == nil || id < row.ID {
 		return false // the schedule was deleted, and possibly recreated
@@ -110,6 +112,9 @@ func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID) bool {
 
 	s := new(*row)
 	waits := enqueueIfBusy(s, id)
+	if waits && holdsKeys {
+		s.Waiting = slices.Concat([]job.ID{id}, row.Waiting)
+	}
 	a.scheduleRows.Put(key, s)
 	return waits
 }
