@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
@@ -13,10 +14,11 @@ import (
 )
 
 // RetryPlan returns what a retry of the finished job j would do now. It returns the errors of retryplan.Build.
-func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, opts retryplan.Options) (*retryplan.Plan, error) {
+// The plan assumes that the runs in retriedRuns have just been retried.
+func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, opts retryplan.Options, retriedRuns ...job.ID) (*retryplan.Plan, error) {
 	var rejection error
 	plan, err := readLocked(rd, func() (plan *retryplan.Plan, _ error) {
-		src := &rowSource{ctx: ctx, tables: rd.live.Tables, schemaVersion: rd.live.SchemaVersion()}
+		src := &rowSource{ctx: ctx, tables: rd.live.Tables, schemaVersion: rd.live.SchemaVersion(), retriedRuns: retriedRuns}
 		plan, rejection = retryplan.Build(src, j, opts)
 		return plan, src.err
 	})
@@ -49,6 +51,7 @@ type rowSource struct {
 	ctx           context.Context //nolint:containedctx // the value lives for one call
 	tables        *tables.Set
 	schemaVersion int
+	retriedRuns   []job.ID
 	err           error
 }
 
@@ -63,6 +66,10 @@ func (s *rowSource) Job(id job.ID) *model.Job {
 func (s *rowSource) Run(id job.ID) *model.Run {
 	row, err := s.tables.Runs.Get(s.ctx, id)
 	s.err = cmp.Or(s.err, err)
+	if row != nil && slices.Contains(s.retriedRuns, id) {
+		row = new(*row)
+		row.State = job.RunPending
+	}
 	return row
 }
 

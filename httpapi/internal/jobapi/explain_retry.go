@@ -51,7 +51,7 @@ func (h *Handler) suggestRetryOfChild(ctx context.Context, viewer access.Princip
 // whether one would be accepted. If the plan is refused, or a handler no longer matches its recorded steps,
 // the advice is about the job with that problem, which can be a descendant.
 func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principal, e *Explainer, root *model.Job) {
-	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
+	_, childRuns, err := h.planRetry(ctx, viewer, root, retryplan.Options{})
 	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
 	origin, step := h.originOfFailure(ctx, root)
 	hasDiverged := origin.OwnError() != nil && origin.OwnError().Kind == job.DivergedKind
@@ -65,7 +65,7 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 		if h.checkVisible(ctx, viewer, e, origin.ID) {
 			e.explainDivergence(origin, step)
 		}
-	case isRefused && refusal.Run != 0 && h.resumableRun(ctx, viewer, refusal.Run) != nil:
+	case err == nil && len(childRuns) > 0:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job and its failed workflow runs, and keeps the steps that completed")
 	case isRefused:
 		if h.checkVisible(ctx, viewer, e, refusal.Job) {

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/retryplan"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -26,7 +25,7 @@ func (h *Handler) retryRoutes() []rest.Route {
 			Description: "Runs a finished job again, or starts the next attempt of a job that is in backoff. " +
 				"A job that has exhausted its attempts gets its full number of attempts again. " +
 				"A plain retry repeats no completed durable step, and returns 409 (retry_needs_step) if it cannot help. " +
-				"It first retries the job's failed child runs, if you have the operate permission for them. " +
+				"It first retries the job's failed child runs, if you have the operate permission for them; a bulk retry skips such a job. " +
 				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
 				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them.",
 			Revision:     h.revision,
@@ -77,12 +76,14 @@ func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]
 		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from or only")
 	}
 
-	if !namesStep {
-		if err := h.resumeChildRuns(x); err != nil {
-			return nil, err
-		}
+	childRuns, rejection := h.childRunsToResume(x, retryplan.Options{From: cmd.From, Only: cmd.Only, UseRecorded: cmd.UseRecorded})
+	if err := h.retryRuns(x, childRuns); err != nil {
+		return nil, err
 	}
-	return backend.Change(h.Backend, x, cmd, h.getJob)
+	if err := h.Commit(x, cmd, rejection); err != nil {
+		return nil, err
+	}
+	return h.getJob(x)
 }
 
 func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
@@ -105,7 +106,7 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 			WithHint("cancel an unfinished job first, or submit a new job")
 	}
 
-	plan, err := h.Machine.Query().RetryPlan(x.Context(), j, retryplan.Options{From: from, Only: only})
+	plan, _, err := h.planRetry(x.Context(), x.Principal, j, retryplan.Options{From: from, Only: only})
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package jobapi
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -15,62 +16,62 @@ import (
 // maxResumedRuns limits the child runs that one retry resumes.
 const maxResumedRuns = 100
 
-// resumeChildRuns retries the failed child runs that keep the job in the path from a plain retry. Only the job's own
-// retry reports an obstacle, such as a run that the caller may not retry.
-func (h *Handler) resumeChildRuns(x *rest.Exchange) error {
-	resumed := map[job.ID]bool{}
-	for part := uint32(1); part <= maxResumedRuns; part++ {
-		run := h.runToResume(x)
-		if run == nil || resumed[run.ID] { // it has already failed again
-			break
+// planRetry plans a retry of the unsuccessful job j. Unless opts names a step, the retry begins with the failed child
+// runs that the principal may retry. planRetry returns those, even if something else prevents the retry.
+func (h *Handler) planRetry(
+	ctx context.Context, principal access.Principal, j *model.Job, opts retryplan.Options,
+) (_ *retryplan.Plan, childRuns []job.ID, _ error) {
+	for {
+		plan, err := h.Machine.Query().RetryPlan(ctx, j, opts, childRuns...)
+		refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
+		needsRun := isRefused && refusal.Run != 0 && opts.Step() == "" && !slices.Contains(childRuns, refusal.Run)
+		if !needsRun || len(childRuns) == maxResumedRuns || !h.mayRetryRun(ctx, principal, refusal.Run) {
+			return plan, childRuns, err
 		}
-		resumed[run.ID] = true
+		childRuns = append(childRuns, refusal.Run)
+	}
+}
 
-		cmd := &command.SendRunMessage{Run: run.ID, Message: model.RunMessage{Kind: model.RunRetry}}
-		result, err := h.ProposeChecked(x, part, cmd, nil)
-		if err != nil {
-			return err
+// mayRetryRun reports whether the principal's plain retry of a run would be accepted.
+func (h *Handler) mayRetryRun(ctx context.Context, principal access.Principal, id job.ID) bool {
+	run, err := h.Machine.WorkflowRun(ctx, id)
+	if err != nil || !principal.Can(access.Operate, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
+		return false
+	}
+
+	message := &model.RunMessage{Kind: model.RunRetry}
+	_, err = h.Definitions.RouteMessage(ctx, run, message)
+	return err == nil && h.Definitions.AuthorizeMessage(ctx, principal, run, message) == nil
+}
+
+// childRunsToResume returns the runs to retry before the job in the path. If the job could not be retried even then,
+// it returns the reason instead. The state machine reports any problem that does not involve a run.
+func (h *Handler) childRunsToResume(x *rest.Exchange, opts retryplan.Options) (childRuns []job.ID, rejection error) {
+	j, err := h.FindJob(x, x.ID)
+	isResumable := err == nil && isUnsuccessful(j) && j.Steps != nil && j.RunStep == nil && x.Precondition.Holds(j.Rev)
+	if !isResumable {
+		return nil, nil
+	}
+	if j.Parent != nil {
+		if parent, _ := h.Machine.Job(x.Context(), j.Parent.Job); parent.HasGivenUp() {
+			return nil, nil
 		}
-		if err := h.Machine.WaitApplied(x.Context(), result.Index); err != nil {
+	}
+
+	_, childRuns, rejection = h.planRetry(x.Context(), x.Principal, j, opts)
+	if rejection != nil && len(childRuns) > 0 {
+		return nil, rejection
+	}
+	return childRuns, nil
+}
+
+// retryRuns retries each run as a separate part of the request.
+func (h *Handler) retryRuns(x *rest.Exchange, ids []job.ID) error {
+	for i, id := range ids {
+		cmd := &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry}}
+		if _, err := h.ProposeChecked(x, uint32(i+1), cmd, nil); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// runToResume returns the next run for resumeChildRuns, or nil.
-func (h *Handler) runToResume(x *rest.Exchange) *model.Run {
-	j, err := h.FindJob(x, x.ID)
-	if err != nil || !isUnsuccessful(j) || j.RunStep != nil || !x.Precondition.Holds(j.Rev) {
-		return nil
-	}
-	if j.Parent != nil {
-		if parent, _ := h.Machine.Job(x.Context(), j.Parent.Job); parent.HasGivenUp() {
-			return nil
-		}
-	}
-
-	_, err = h.Machine.Query().RetryPlan(x.Context(), j, retryplan.Options{})
-	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
-	if !isRefused {
-		return nil
-	}
-	return h.resumableRun(x.Context(), x.Principal, refusal.Run)
-}
-
-// resumableRun returns the run with the given ID, which may be zero, if the principal's plain retry of it would be accepted.
-func (h *Handler) resumableRun(ctx context.Context, principal access.Principal, id job.ID) *model.Run {
-	run, err := h.Machine.WorkflowRun(ctx, id)
-	if err != nil || !principal.Can(access.Operate, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
-		return nil
-	}
-
-	message := &model.RunMessage{Kind: model.RunRetry}
-	if _, err := h.Definitions.RouteMessage(ctx, run, message); err != nil {
-		return nil
-	}
-	if h.Definitions.AuthorizeMessage(ctx, principal, run, message) != nil {
-		return nil
-	}
-	return run
 }
