@@ -6,14 +6,31 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// FindSlotCycle describes a deadlock between one of holder's locks and a workflow's concurrency limit, or returns "".
+func FindSlotCycle(ctx context.Context, machine *fsm.Machine, holder *model.Job, now job.Time) (string, error) {
+	search := &idleSearch{machine: machine}
+	if len(holder.HeldLocks()) == 0 || !search.visit(ctx, holder.ID) || search.err != nil {
+		return "", search.err
+	}
+
+	for _, name := range holder.HeldLocks() {
+		lock := model.ContendedLock{Key: model.KeyOf(holder.Namespace, name), Holder: holder.ID}
+		if cycle, err := search.describeSlotCycle(ctx, lock, now); cycle != "" || err != nil {
+			return cycle, err
+		}
+	}
+	return "", nil
+}
+
 // describeSlotCycle describes a deadlock between a lock and a workflow's concurrency limit, or returns "". In such a
 // cycle, a run below the lock's holder waits for a slot, and every run that has a slot waits for the lock.
-// holder is the completed search of the holder's tree.
-func (c *Checker) describeSlotCycle(ctx context.Context, n *namespace, lock model.ContendedLock, holder *idleSearch) (string, error) {
-	if n.now.Sub(holder.lastActive) < n.settings.HealthGrace { // a new run is pending until the leader has admitted it
+// s is the completed search of the holder's tree.
+func (s *idleSearch) describeSlotCycle(ctx context.Context, lock model.ContendedLock, now job.Time) (string, error) {
+	if now.Sub(s.lastActive) < s.machine.Settings().EffectiveSettings().HealthGrace { // a new run is pending until the leader has admitted it
 		return "", nil
 	}
 
@@ -23,12 +40,12 @@ func (c *Checker) describeSlotCycle(ctx context.Context, n *namespace, lock mode
 		return hasKey && (j.Locks == nil || !slices.Contains(j.Locks.Ancestors, lock.Holder))
 	}
 	mayFinish := func(run *model.Run) bool {
-		search := idleSearch{machine: c.cfg.Machine}
+		search := idleSearch{machine: s.machine}
 		return !search.visit(ctx, run.ID) || !slices.ContainsFunc(search.pendingJobs, needsLock)
 	}
 
-	for _, queued := range holder.queuedRuns {
-		open, err := c.cfg.Machine.Query().RunsByConcurrencyKey(ctx, queued.ConcurrencyScope(), queued.ConcurrencyKey, maxIdleSearch)
+	for _, queued := range s.queuedRuns {
+		open, err := s.machine.Query().RunsByConcurrencyKey(ctx, queued.ConcurrencyScope(), queued.ConcurrencyKey, maxIdleSearch)
 		if err != nil {
 			return "", err
 		}

@@ -37,7 +37,7 @@ func (c *Checker) checkIdleLocks(ctx context.Context, n *namespace, leader *Node
 			continue
 		}
 
-		cycle, err := c.describeSlotCycle(ctx, n, lock, search)
+		cycle, err := search.describeSlotCycle(ctx, lock, n.now)
 		switch {
 		case err != nil:
 			return err

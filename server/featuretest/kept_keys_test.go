@@ -17,8 +17,9 @@ import (
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
-// deployments runs parents whose children take three seconds to stop after a cancellation.
+// deployments runs parents whose children take stopTime to stop after a cancellation.
 type deployments struct {
+	stopTime                 time.Duration
 	hasCleanedUp, overlapped atomic.Bool
 }
 
@@ -32,7 +33,7 @@ func (d *deployments) handle(a *agent.Agent) {
 	})
 	agent.Handle(a, "upload", func(ctx context.Context, _ *agent.Job[any]) (bool, error) {
 		<-ctx.Done()
-		time.Sleep(3 * time.Second)
+		time.Sleep(d.stopTime)
 		d.hasCleanedUp.Store(true)
 		return false, context.Cause(ctx)
 	})
@@ -49,7 +50,7 @@ func TestNextJobWaitsForChildOfCancelledJob(t *testing.T) {
 			t.Parallel()
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 				raw, c := newRawClient(t, sim, sim.Start(1)[0]), sim.Client()
-				var d deployments
+				d := deployments{stopTime: 3 * time.Second}
 				sim.StartAgent(agent.Config{ID: "a", Slots: 4}, d.handle)
 				submit := func(isFirst bool) job.ID {
 					s := options
@@ -71,6 +72,71 @@ func TestNextJobWaitsForChildOfCancelledJob(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				if j := succeeds(c.Jobs.Get(t.Context(), next))(t); j.State != job.Completed || d.overlapped.Load() {
 					t.Errorf("the next job is %s, and overlapped the child: %t", j.State, d.overlapped.Load())
+				}
+			})
+		})
+	}
+}
+
+func TestKeptKeysSurviveFailover(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string]api.Submission{
+		"lock":         {Concurrency: []job.Concurrency{{Key: "site", Limit: 1}}},
+		"ordering key": {OrderingKey: "site"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+				sim.Start(3)
+				c, d := sim.Client(), deployments{stopTime: 25 * time.Second}
+				sim.StartAgent(agent.Config{ID: "a", Slots: 4}, d.handle)
+				options.Type = "deploy"
+				options.Payload = true
+				first := succeeds(c.Submit(t.Context(), options))(t).ID
+				time.Sleep(5 * time.Second)
+				options.Payload = false
+				next := succeeds(c.Submit(t.Context(), options))(t).ID
+				succeeds(c.Jobs.Cancel(t.Context(), first, ""))(t)
+
+				sim.Leader().Crash()
+				time.Sleep(10 * time.Second)
+				newRawClient(t, sim, sim.Leader()).want(http.MethodGet, fmt.Sprintf("/v1/jobs/%d/explain", first), "", http.StatusOK, "(upload): cancellation was requested")
+
+				time.Sleep(time.Minute)
+				if j := succeeds(c.Jobs.Get(t.Context(), next))(t); j.State != job.Completed || d.overlapped.Load() {
+					t.Errorf("the next job is %s, and overlapped the child: %t", j.State, d.overlapped.Load())
+				}
+				mustSucceed(t, c.Jobs.Delete(t.Context(), first))
+			})
+		})
+	}
+}
+
+func TestRetriedJobThatKeepsKeysGetsNextTurnOfItsSchedule(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{`"ordering_key":"site"`, `"concurrency":[{"key":"site","limit":1}]`} {
+		t.Run(key, func(t *testing.T) {
+			t.Parallel()
+			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+				raw, c := newRawClient(t, sim, sim.Start(1)[0]), sim.Client()
+				d := deployments{stopTime: 3 * time.Second}
+				sim.StartAgent(agent.Config{ID: "a", Slots: 4}, d.handle)
+				raw.want(http.MethodPut, "/v1/schedules/s", `{"expressions":"@yearly","overlap":"skip","template":{"type":"deploy","payload":true,`+key+`}}`, http.StatusCreated, "")
+				raw.do(http.MethodPost, "/v1/schedules/s/run", "")
+				time.Sleep(5 * time.Second)
+				raw.do(http.MethodPost, "/v1/schedules/s/run", "")
+				var first job.ID
+				for j, err := range c.Jobs.List(t.Context(), client.ListOptions{Filter: client.Filter{Types: []string{"deploy"}}}) {
+					if !succeeds(j, err)(t).AwaitsTurn {
+						first = j.ID
+					}
+				}
+
+				succeeds(c.Jobs.Cancel(t.Context(), first, ""))(t)
+				succeeds(c.Jobs.Retry(t.Context(), first))(t)
+				time.Sleep(time.Minute)
+				if j := succeeds(c.Jobs.Get(t.Context(), first))(t); j.AwaitsTurn {
+					t.Error("the job waits for the turn of a job that needs its key")
 				}
 			})
 		})
@@ -130,11 +196,40 @@ func TestRetryOfParentResumesItsFailedRun(t *testing.T) {
 
 		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "parent"}))(t).ID
 		time.Sleep(10 * time.Second)
+		succeeds(c.Jobs.PlanRetry(t.Context(), id, api.JobRetryRequest{}))(t)
 		succeeds(c.Jobs.Retry(t.Context(), id))(t)
 		time.Sleep(10 * time.Second)
 		if j := succeeds(c.Jobs.Get(t.Context(), id))(t); j.State != job.Completed || builds.Load() != 1 || pushes.Load() != 2 {
 			t.Errorf("the parent is %s after %d builds and %d pushes", j.State, builds.Load(), pushes.Load())
 		}
+	})
+}
+
+func TestRejectedRetryOfParentResumesNoRun(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		raw, c := newRawClient(t, sim, sim.Start(1)[0]), sim.Client()
+		for name, source := range map[string]string{
+			"resumable": "steps: [{id: push, job: push, max_attempts: 1}]",
+			"final":     "on_failure: compensate\nsteps: [{id: build, job: build, compensate: {job: build}}, {delay: 1s}, {id: push, job: push, max_attempts: 1}]",
+		} {
+			succeeds(c.Workflows.Put(t.Context(), name, []byte("workflow: "+name+"\n"+source), client.Precondition{}))(t)
+		}
+
+		var pushes atomic.Int32
+		sim.StartAgent(agent.Config{ID: "a", Slots: 4}, func(a *agent.Agent) {
+			agent.Handle(a, "parent", func(ctx context.Context, _ *agent.Job[any]) ([]any, error) {
+				return agent.Map(ctx, "runs", []task.Child[any]{agent.Workflow[any]("resumable", nil), agent.Workflow[any]("final", nil)})
+			})
+			agent.Handle(a, "build", func(context.Context, *agent.Job[any]) (bool, error) { return true, nil })
+			agent.Handle(a, "push", func(context.Context, *agent.Job[any]) (int32, error) { return pushes.Add(1), errUnless(false) })
+		})
+
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "parent"}))(t).ID
+		time.Sleep(10 * time.Second)
+		raw.want(http.MethodPost, fmt.Sprintf("/v1/jobs/%d/retry", id), "", http.StatusConflict, "retry_needs_step")
+		time.Sleep(10 * time.Second)
+		equal(t, pushes.Load(), 2)
 	})
 }
 
@@ -145,9 +240,15 @@ func TestCycleThroughWorkflowSlotIsReportedAsDeadlock(t *testing.T) {
 		succeeds(l.c.Workflows.Put(t.Context(), "flow", []byte(source), client.Precondition{}))(t)
 		l.raw.do(http.MethodPost, "/v1/workflows/flow/runs", "{}")
 		time.Sleep(time.Second)
-		l.submit(lockProgram{Name: "a", Pause: "workflow"}, job.Concurrency{Key: "k", Limit: 1})
+		holder := l.submit(lockProgram{Name: "a", Pause: "workflow"}, job.Concurrency{Key: "k", Limit: 1})
+		waiter := l.submit(lockProgram{Name: "b"}, job.Concurrency{Key: "k", Limit: 1})
 
 		time.Sleep(5 * time.Minute)
-		l.raw.want(http.MethodGet, "/v1/health", "", http.StatusOK, "needs a slot of workflow flow")
+		for _, path := range []string{"/v1/health", fmt.Sprintf("/v1/jobs/%d/explain", holder), fmt.Sprintf("/v1/jobs/%d/explain", waiter)} {
+			l.raw.want(http.MethodGet, path, "", http.StatusOK, "needs a slot of workflow flow")
+		}
+
+		succeeds(l.c.Jobs.Cancel(t.Context(), holder, ""))(t)
+		l.wantTrace("a1 b1 b2")
 	})
 }

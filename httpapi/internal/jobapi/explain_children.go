@@ -45,10 +45,7 @@ func (h *Handler) explainChildSteps(ctx context.Context, viewer access.Principal
 	case awaited.job != j:
 		var inner Explainer
 		h.ExplainJobState(ctx, viewer, &inner, awaited.job, now)
-		for _, reason := range inner.Reasons {
-			reason = reason.Prefixed("job %d (%s): ", awaited.job.ID, awaited.job.Type)
-			e.Reasons = append(e.Reasons, reason.About(job.Subject{Kind: "job", ID: awaited.job.ID}))
-		}
+		e.addReasonsOf(awaited.job, inner.Reasons)
 		e.Suggestions = append(e.Suggestions, inner.Suggestions...)
 		e.addNextStep("%s shows the descendant that the job is waiting for", job.ActionShowJob.On(awaited.job.ID))
 		e.Stuck = inner.Stuck && !awaited.optional

@@ -43,6 +43,7 @@ func (h *Handler) explainOrder(ctx context.Context, viewer access.Principal, e *
 	e.Reasons = append(e.Reasons, reason.About(subject))
 	if front.KeepsKeys() {
 		e.addReason(api.ReasonOrdered, "job %d keeps the key until its descendant %d has finished", front.ID, front.KeepsKeysFor)
+		e.addNextStep("%s shows what that descendant is waiting for", job.ActionExplainJob.On(front.ID))
 		e.addNextStep("%s lets the next job with the key start now", job.ActionForceCancelJob.On(front.ID))
 		return
 	}
