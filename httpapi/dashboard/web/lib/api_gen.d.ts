@@ -3400,7 +3400,7 @@ export interface components {
             namespace: string;
             /**
              * Format: int64
-             * @description The maximum number of pending and scheduled jobs.
+             * @description The maximum number of pending and scheduled jobs, and of dead letters that owe a rollback.
              */
             pending_jobs?: number;
             /**
@@ -4065,7 +4065,7 @@ export interface components {
             agents?: number;
             /**
              * Format: int64
-             * @description The maximum number of pending and scheduled jobs.
+             * @description The maximum number of pending and scheduled jobs, and of dead letters that owe a rollback.
              */
             pending_jobs?: number;
             /**
@@ -4097,7 +4097,7 @@ export interface components {
         QuotaLimitsPatch: {
             /** @description The maximum number of connected agents. */
             agents?: number | null;
-            /** @description The maximum number of pending and scheduled jobs. */
+            /** @description The maximum number of pending and scheduled jobs, and of dead letters that owe a rollback. */
             pending_jobs?: number | null;
             /** @description The maximum size of the rows that stay in memory, such as schedules, job types and queues. */
             resident_bytes?: number | null;
