@@ -62,6 +62,7 @@ var invariantDescriptions = [...]string{
 	29: "the continuous backup loses at most ten seconds of work, and reproduces earlier states",
 	30: "a power cut loses no acknowledged job, result or backup",
 	31: "jobs that share an ordering key run one at a time, in the order in which they were accepted",
+	32: "the ledger of each saga on a Python or Node.js agent shows that it was completed, undone or left to an operator",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

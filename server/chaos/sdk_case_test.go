@@ -32,8 +32,20 @@ type sdkJob struct {
 	Hold string `json:"hold"`
 	// Once makes an attempt complete normally if an earlier attempt has written a record.
 	Once bool `json:"once"`
+	// SagaStep and Ledger are set for a saga; see sdk_saga_test.go.
+	SagaStep string `json:"saga_step,omitempty"`
+	Ledger   string `json:"ledger,omitempty"`
 
 	id job.ID
+}
+
+func (j *sdkJob) createFiles() error {
+	return errors.Join(os.WriteFile(j.Records, nil, 0o600), os.WriteFile(j.Hold, nil, 0o600))
+}
+
+func (j *sdkJob) hasRecords() bool {
+	info, err := os.Stat(j.Records)
+	return err == nil && info.Size() > 0
 }
 
 func (j *sdkJob) release() { _ = os.Remove(j.Hold) }
@@ -46,12 +58,14 @@ type sdkCase struct {
 	client  *client.Client
 	addrs   []string
 	agents  []*process
+	// submitterEnv has the credentials of an agent that may submit compensations.
+	submitterEnv []string
 	// target is the job that misbehaves. bystander is a well-behaved job on the same agent.
 	target, bystander sdkJob
 	err               error // the reason that the case could not continue
 }
 
-func newSDKCase(h *harness, s sdkScenario, r *rand.Rand) *sdkCase {
+func newSDKCase(h *harness, s sdkScenario, r *rand.Rand, submitterEnv []string) *sdkCase {
 	name := fmt.Sprintf("%s.%d", s, s.tries+1)
 	path := filepath.Join(h.workDir, name)
 	var direct []string
@@ -59,7 +73,7 @@ func newSDKCase(h *harness, s sdkScenario, r *rand.Rand) *sdkCase {
 		direct = append(direct, "https://"+n.httpAddr)
 	}
 	return &sdkCase{
-		sdkScenario: s, name: name, harness: h, addrs: h.shuffledAddrs(r),
+		sdkScenario: s, name: name, harness: h, addrs: h.shuffledAddrs(r), submitterEnv: submitterEnv,
 		client:    newClient(client.Config{Addrs: direct, Token: credentials.operator}),
 		target:    sdkJob{Behavior: s.behavior, Records: path + ".target.log", Hold: path + ".target.hold", Once: true},
 		bystander: sdkJob{Behavior: "sleep", Records: path + ".bystander.log", Hold: path + ".bystander.hold"},
@@ -70,7 +84,11 @@ func (c *sdkCase) logFile() string { return filepath.Join(c.harness.workDir, c.n
 
 func (c *sdkCase) startAgent(id string) error {
 	script := filepath.Join(*flagSDKAgents, c.runtime.script)
-	p, err := spawn(nil, id, c.logFile(), nil, c.runtime.interpreter, script, c.runtime.name, strings.Join(c.addrs, ","), credentials.joinToken, id, c.name,
+	token, env := credentials.joinToken, []string(nil)
+	if c.sagaStep != "" {
+		token, env = "", c.submitterEnv
+	}
+	p, err := spawn(nil, id, c.logFile(), env, c.runtime.interpreter, script, c.runtime.name, strings.Join(c.addrs, ","), token, id, c.name,
 		filepath.Join(c.harness.workDir, id+".key"))
 	if err == nil {
 		c.agents = append(c.agents, p)
@@ -88,7 +106,7 @@ func (c *sdkCase) setUp(ctx context.Context) error {
 
 // injectFault starts the target, and injects the fault once the handler misbehaves.
 func (c *sdkCase) injectFault(ctx context.Context) error {
-	if err := c.startJob(ctx, &c.target, c.fault.jobTimeout); err != nil {
+	if err := c.startTarget(ctx); err != nil {
 		return err
 	}
 	if c.fault.inject != nil {
@@ -106,16 +124,30 @@ func (c *sdkCase) injectFault(ctx context.Context) error {
 	return nil
 }
 
+func (c *sdkCase) startTarget(ctx context.Context) error {
+	if c.sagaStep != "" {
+		return c.startSaga(ctx)
+	}
+	return c.startJob(ctx, &c.target, c.fault.jobTimeout)
+}
+
 // needsStandby reports whether the first agent may be unable to run the retry.
 func (c *sdkCase) needsStandby() bool { return c.fault.disablesAgent || c.runtime.inProcess }
 
-// finish waits until both jobs have completed.
+// finish waits until both jobs have finished.
 func (c *sdkCase) finish(ctx context.Context) error {
-	if err := c.awaitCompletion(ctx, &c.target); err != nil {
+	if err := c.awaitTarget(ctx); err != nil {
 		return err
 	}
 	c.bystander.release()
 	return c.awaitCompletion(ctx, &c.bystander)
+}
+
+func (c *sdkCase) awaitTarget(ctx context.Context) error {
+	if c.sagaStep != "" {
+		return c.settleSaga(ctx)
+	}
+	return c.awaitCompletion(ctx, &c.target)
 }
 
 func (c *sdkCase) tearDown() {
@@ -128,7 +160,7 @@ func (c *sdkCase) tearDown() {
 
 // startJob submits a job and waits for its first record.
 func (c *sdkCase) startJob(ctx context.Context, j *sdkJob, timeout time.Duration) error {
-	if err := errors.Join(os.WriteFile(j.Records, nil, 0o600), os.WriteFile(j.Hold, nil, 0o600)); err != nil {
+	if err := j.createFiles(); err != nil {
 		return err
 	}
 	created, err := c.client.Submit(ctx, api.Submission{
@@ -139,10 +171,7 @@ func (c *sdkCase) startJob(ctx context.Context, j *sdkJob, timeout time.Duration
 		return err
 	}
 	j.id = created.ID
-	return c.poll(ctx, fmt.Sprintf("job %d did not start", j.id), func(context.Context) bool {
-		info, err := os.Stat(j.Records)
-		return err == nil && info.Size() > 0
-	})
+	return c.poll(ctx, fmt.Sprintf("job %d did not start", j.id), func(context.Context) bool { return j.hasRecords() })
 }
 
 // awaitCompletion waits until a job has completed. It retries the job as soon as it is cancelled.
@@ -189,7 +218,11 @@ func (c *sdkCase) check(jobs map[job.ID]*job.Job) (missed error) {
 			violations.add(1, "%s: job %d does not exist", c.name, j.id)
 		default:
 			checkAttemptSpans(fmt.Sprintf("%s: job %d", c.name, j.id), spans, stored.Attempts, violations)
-			if j == &c.target && c.err == nil {
+			switch {
+			case j != &c.target, c.err != nil:
+			case c.sagaStep != "":
+				missed = c.checkSaga(stored, spans)
+			default:
 				missed = checkFaultOccurred(spans, stored.Attempts, c.fault.outcomes)
 			}
 		}

@@ -85,13 +85,21 @@ type sdkScenario struct {
 	runtime  sdkRuntime
 	behavior string
 	fault    sdkFault
+	// sagaStep is the step of a saga in which the handler misbehaves, or "" if the job has no steps.
+	sagaStep string
 	tries    int // earlier tries in which something other than the fault ended the attempt
 }
 
-func (s sdkScenario) String() string { return s.runtime.name + "." + s.behavior + "." + s.fault.name }
+func (s sdkScenario) String() string {
+	behavior := s.behavior
+	if s.sagaStep != "" {
+		behavior = "saga-" + s.sagaStep
+	}
+	return s.runtime.name + "." + behavior + "." + s.fault.name
+}
 
 // planSDKScenarios returns the scenarios of a run in random order. A full run has every
-// combination. A short run has one random behavior for each runtime and fault.
+// combination, and the sagas. A short run has one random behavior for each runtime and fault.
 func planSDKScenarios(o runOptions, filter *regexp.Regexp) (plan []sdkScenario) {
 	r, full := rand.New(rand.NewPCG(o.seed, 9000)), o.mode == "sdks-full"
 	for _, fault := range sdkFaults() {
@@ -109,6 +117,11 @@ func planSDKScenarios(o runOptions, filter *regexp.Regexp) (plan []sdkScenario) 
 			for n, i := range r.Perm(len(behaviors)) {
 				s := sdkScenario{runtime: runtime, behavior: behaviors[i], fault: fault}
 				if (full || n == 0) && filter.MatchString(s.String()) {
+					plan = append(plan, s)
+				}
+			}
+			for _, s := range sagaScenarios(runtime, fault) {
+				if full && filter.MatchString(s.String()) {
 					plan = append(plan, s)
 				}
 			}

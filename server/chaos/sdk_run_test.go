@@ -46,13 +46,17 @@ func runSDKMode(t *testing.T, o runOptions) {
 	if err := h.setUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	submitterEnv, err := h.agentCredentials(t.Context(), newClient(client.Config{Addr: h.nodes[0].httpAddr}))
+	if err != nil {
+		t.Fatal(err)
+	}
 	r := rand.New(rand.NewPCG(o.seed, 9001))
 	// A new leader extends all leases, which would hide a late kill. Half of the rounds therefore
 	// keep their leader, as do rounds that only repeat scenarios.
 	for killLeader := o.seed%2 == 0; len(plan) > 0; killLeader = !killLeader {
 		var cases []*sdkCase
 		for _, s := range plan[:min(len(plan), sdkRoundSize)] {
-			if c := newSDKCase(h, s, r); s.behavior == "busy-loop" {
+			if c := newSDKCase(h, s, r, submitterEnv); s.behavior == "busy-loop" {
 				cases = append(cases, c) // start these last, because they slow everything else down
 			} else {
 				cases = slices.Insert(cases, 0, c)
@@ -159,7 +163,7 @@ func (ha *harness) listSDKJobs(ctx context.Context) (map[job.ID]*job.Job, error)
 	ctx, cancel := context.WithTimeout(ctx, sdkWaitTimeout)
 	defer cancel()
 	for {
-		list, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{"misbehave"}})
+		list, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{"misbehave", sagaJobType}})
 		if err != nil && ctxutil.Sleep(ctx, time.Second) {
 			continue
 		}

@@ -129,9 +129,12 @@ def run_child(kind, *arguments):
 
 def run_agent(runtime, addresses, token, id, queue, key_file):
     import orrery
+    import saga
 
-    agent = orrery.Agent(addresses, token=token, id=id, key_file=key_file, queues=[queue], slots=3, drain_timeout=1)
+    agent = orrery.Agent(addresses, token=token or None, id=id, key_file=key_file, queues=[queue], slots=3, drain_timeout=1)
     agent.handler("misbehave")(handle_async if runtime == "python-async" else handle)
+    agent.handler("order")(saga.async_order_with(handle_async) if runtime == "python-async" else saga.order_with(handle))
+    agent.handler("undo")(saga.undo)
     agent.run()
 
 
