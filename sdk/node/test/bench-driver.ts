@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 
-import { Agent, Client, defineTask } from "@orrery-io/sdk";
+import { Agent, child, Client, defineTask, type RunningJob } from "@orrery-io/sdk";
 
 interface Payload {
 	text: string;
@@ -19,6 +19,12 @@ interface Request {
 const echo = defineTask<Payload, string>("bench.echo");
 const repeated = (name: string) => defineTask<Required<Payload>, number>(name);
 
+async function compensatedSteps(job: RunningJob<Required<Payload>>): Promise<void> {
+	for (let i = 0; i < job.payload.n; i++) {
+		await job.step(`step ${i}`, () => job.payload.text, { compensate: (text) => child(echo, { text }) });
+	}
+}
+
 async function runAgent(): Promise<void> {
 	const agent = new Agent({ slots: 16 });
 	agent.handle(echo, (job) => job.payload.text);
@@ -32,6 +38,19 @@ async function runAgent(): Promise<void> {
 	});
 	agent.handle(repeated("bench.steps"), async (job) => {
 		for (let i = 0; i < job.payload.n; i++) await job.step(`step ${i}`, () => job.payload.text);
+		return job.payload.n;
+	});
+	agent.handle(repeated("bench.saga"), async (job) => {
+		await job.saga("order", () => compensatedSteps(job));
+		return job.payload.n;
+	});
+	agent.handle(repeated("bench.rollback"), async (job) => {
+		const outOfStock = new Error("out of stock");
+		try {
+			await job.saga("order", () => compensatedSteps(job).then(() => Promise.reject(outOfStock)));
+		} catch (error) {
+			if (error !== outOfStock) throw error;
+		}
 		return job.payload.n;
 	});
 	agent.handle(repeated("bench.stream"), async (job) => {

@@ -46,6 +46,8 @@ def run_handler(handler: str, sdk: str, b: Bench, n: int) -> None:
     expect(job["result"], n)
     if handler == "logs":
         expect(b.api.count(f"/jobs/{job['id']}/logs", "lines"), n)
+    if handler == "rollback":
+        expect(len(job["steps"]["sagas"]["rolled_back"][0]["undone"]), n)
 
 
 def enqueue(operation: str, sdk: str, b: Bench, n: int) -> None:
@@ -72,6 +74,8 @@ sdk_case("runs", 10, "python node")(partial(round_trips, "runs"))
 sdk_case("list", 1000, "go python node")(partial(read_jobs, "list"))
 sdk_case("events", 1000, "python node")(partial(read_jobs, "events"))
 sdk_case("steps", 50, "go python node")(partial(run_handler, "steps"))
+sdk_case("saga", 50, "go python node")(partial(run_handler, "saga"))
+sdk_case("saga-rollback", 50, "go python node")(partial(run_handler, "rollback"))
 sdk_case("children", 200, "go python node")(partial(run_handler, "children"))
 sdk_case("children-in-sequence", 20, "python node")(partial(run_handler, "chain"))
 sdk_case("logs", 500, "python node dotnet")(partial(run_handler, "logs"))

@@ -7,6 +7,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -84,7 +85,29 @@ func newAgent() *agent.Agent {
 		_, err := agent.Step(ctx, fmt.Sprint("step ", i), func(context.Context) (string, error) { return j.Args.Text, nil })
 		return err
 	})
+	agent.Handle(a, "bench.saga", sagaEndingWith(nil))
+	agent.Handle(a, "bench.rollback", sagaEndingWith(errors.New("out of stock")))
 	return a
+}
+
+// sagaEndingWith returns a handler whose block runs compensated steps, and then returns outcome.
+func sagaEndingWith(outcome error) func(context.Context, *agent.Job[payload]) (int, error) {
+	undo := agent.Compensate(func(text string) task.Child[string] { return echo.With(payload{Text: text}) })
+	return func(ctx context.Context, j *agent.Job[payload]) (int, error) {
+		err := agent.Saga(ctx, "order", func(ctx context.Context) error {
+			for i := range j.Args.N {
+				_, err := agent.Step(ctx, fmt.Sprint("step ", i), func(context.Context) (string, error) { return j.Args.Text, nil }, undo)
+				if err != nil {
+					return err
+				}
+			}
+			return outcome
+		})
+		if errors.Is(err, outcome) {
+			return j.Args.N, nil
+		}
+		return 0, err
+	}
 }
 
 func must[T any](value T, err error) T {

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,28 @@ def chain(text: str, n: int) -> int:
 def steps(text: str, n: int) -> int:
     for i in range(n):
         steps.current_job().step(f"step {i}", lambda: text)
+    return n
+
+
+def compensated_steps(job: orrery.BlockingJob, text: str, n: int) -> None:
+    for i in range(n):
+        job.step(orrery.Step(f"step {i}", compensate=echo.submission), lambda: text)
+
+
+@app.task(name="bench.saga")
+def saga(text: str, n: int) -> int:
+    job = saga.current_job()
+    with job.saga("order"):
+        compensated_steps(job, text, n)
+    return n
+
+
+@app.task(name="bench.rollback")
+def rollback(text: str, n: int) -> int:
+    job = rollback.current_job()
+    with suppress(LookupError), job.saga("order"):
+        compensated_steps(job, text, n)
+        raise LookupError("out of stock")
     return n
 
 
