@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // accessScenarios are the scenarios for identities, tokens, the audit log, secrets, agent enrollment
@@ -54,11 +55,13 @@ var accessScenarios = []weightedGenerator{
 	}},
 	{1, func(g *opBuilder) { // an enrollment is approved, revoked and deleted
 		g.post("/v1/join-tokens", jsonObject{"require_approval": true, "grant": jsonObject{"labels": jsonObject{"zone": "a"}, "types": []string{"work"}}})
-		path := "/v1/enrollments/" + g.enrollAgent(false)
-		g.post(path+"/approve", nil)
+		id := g.enrollAgent(false)
+		path := "/v1/enrollments/" + id
+		withKey := "?key_id=" + tokenid.Of(agentKeyHash(id))
+		g.post(path+"/approve"+withKey, nil)
 		g.delete("/v1/join-tokens/@jointokenid:0")
-		g.post(path+"/revoke", nil)
-		g.delete(path)
+		g.post(path+"/revoke"+pick(g, "", withKey), nil)
+		g.delete(path + pick(g, "", withKey))
 	}},
 	{1, func(g *opBuilder) { // one watch token expires, one stays and one is revoked
 		g.post("/v1/jobs", jsonObject{"type": "work"})
@@ -88,9 +91,14 @@ var accessScenarios = []weightedGenerator{
 // enrollAgent enrolls a new agent with the most recent join token, and returns the agent's ID.
 func (b *opBuilder) enrollAgent(ephemeral bool) string {
 	id := b.uniqueName("enrolled-")
-	keyHash := fmt.Sprintf("%x", sha256.Sum256([]byte("orr_agent_"+id)))
+	keyHash := fmt.Sprintf("%x", agentKeyHash(id))
 	b.post("/v1/enrollments", jsonObject{"join_token": "@jointoken:0", "agent": id, "key_hash": keyHash, "ephemeral": ephemeral})
 	return id
+}
+
+func agentKeyHash(id string) []byte {
+	hash := sha256.Sum256([]byte("orr_agent_" + id))
+	return hash[:]
 }
 
 // collectCredentials records the secret and ID of a newly created token of any kind, so that

@@ -180,7 +180,7 @@ func (b *opBuilder) randomJobChange() jsonObject {
 
 func (b *opBuilder) randomFilter() jsonObject {
 	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"}, jsonObject{"type": treetest.JobType}, jsonObject{"pinned_version": "1"},
-		jsonObject{"ordering_key": b.randomLimitKey()})
+		jsonObject{"ordering_key": b.randomLimitKey()}, jsonObject{"error": "planned"})
 }
 
 var jobRequests = []weightedGenerator{
