@@ -24,12 +24,16 @@ func checkStartTime(j *model.Job, change *job.JobChange, now job.Time) *Rejectio
 	if obstacle == "" {
 		return nil
 	}
-	return newRejection(codeNotDelayed, fieldError("/delay", "would have no effect, because the job "+obstacle))
+	// The error names no field, because "delay": "0s" and "run_at": null result in the same change.
+	return newRejection(codeNotDelayed, fieldError("", "the start time would have no effect, because the job "+obstacle))
 }
 
 // obstacleToStart returns why a scheduled job would ignore a start time, and what to do instead. It returns "" if
 // the time postpones the job or removes a delay.
 func obstacleToStart(j *model.Job, start, now job.Time) string {
+	if j.IsRollingBack() {
+		return "is rolling back its saga"
+	}
 	if j.IsSuspended() {
 		if j.ReadyAt != 0 && start >= j.ReadyAt {
 			return ""

@@ -105,7 +105,8 @@ func TestStartTimeWithoutEffectIsRejected(t *testing.T) {
 		raw.want(http.MethodPost, "/v1/operations/preview", `{"action":"retry","filter":"state=scheduled"}`, http.StatusOK, `"matched":1,`)
 		raw.want(http.MethodPatch, "/v1/jobs/1", `{"delay":"0s"}`, http.StatusBadRequest, "suspended in a durable step")
 		raw.want(http.MethodPatch, "/v1/jobs/1", `{"delay":"10m"}`, http.StatusBadRequest, "job_not_delayed")
-		raw.want(http.MethodPatch, "/v1/jobs/3", `{"run_at":null}`, http.StatusBadRequest, "in line behind job 2")
+		raw.want(http.MethodPatch, "/v1/jobs/3", `{"run_at":null}`, http.StatusBadRequest,
+			`"the start time would have no effect, because the job is in line behind job 2`)
 		raw.want(http.MethodPost, "/v1/operations", `{"action":"set","filter":"type=nap","set":{"delay":"0s"}}`, http.StatusAccepted, "")
 		time.Sleep(5 * time.Second)
 		raw.want(http.MethodGet, "/v1/operations/5", "", http.StatusOK, "suspended in a durable step")
