@@ -87,7 +87,7 @@ func withoutLargeFields(j *job.Job) *job.Job {
 	short.WaitingFor = nil
 
 	if j.UsesSteps() {
-		short.Steps = &job.Steps{Suspended: j.Steps.IsSuspended()}
+		short.Steps = &job.Steps{Suspended: j.Steps.IsSuspended(), Sagas: briefSagas(j.Steps.SagaState())}
 	}
 
 	if n := len(j.Attempts); n > 0 {
@@ -100,4 +100,15 @@ func withoutLargeFields(j *job.Job) *job.Job {
 		short.Error = &trimmed
 	}
 	return &short
+}
+
+// briefSagas returns only whether a job's saga is being cancelled or rolled back, or nil if it is not.
+func briefSagas(sagas job.Sagas) *job.Sagas {
+	if rollback := sagas.Rollback; rollback != nil {
+		return &job.Sagas{CancelRequested: sagas.CancelRequested, Rollback: &job.Rollback{State: rollback.State, Decided: rollback.Decided}}
+	}
+	if sagas.CancelRequested {
+		return &job.Sagas{CancelRequested: true}
+	}
+	return nil
 }
