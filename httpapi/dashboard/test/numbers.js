@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import puppeteer from "puppeteer-core";
-import { token, until } from "./harness.js";
+import { defaultTimeout, token, until } from "./harness.js";
 
 /** @typedef {import("./pages.test.js").Tools} Tools */
 
@@ -39,6 +39,7 @@ export async function checkNumberFields({ url, api, shell, namespace }, page, tu
   const mistakes = [
     ["id", "12x", "Enter a whole number."],
     ["id", "1.5", "Enter a whole number."],
+    ["id", "1.00000000000000000001", "Enter a whole number."],
     ["ratio", "1,5", "Enter a number, such as 2.5."],
     ["ratio", "10", "Enter at most 9."],
   ];
@@ -74,6 +75,7 @@ export async function checkNumberFieldsInFirefox(t) {
   const firefox = await puppeteer.launch({ browser: "firefox", executablePath: firefoxPath, timeout: 120_000 });
   try {
     const page = await firefox.newPage();
+    page.setDefaultTimeout(defaultTimeout);
     await page.goto(t.url);
     await page.locator("#token").fill(token);
     await page.keyboard.press("Enter");

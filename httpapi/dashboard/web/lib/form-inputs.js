@@ -30,7 +30,7 @@ function readNumber(text, { minimum = -Infinity, maximum = Infinity }, isInteger
   if (!text.trim()) return {};
   const exact = parseNumber(text);
   const rounded = Number(text);
-  if (exact === undefined || (isInteger && !Number.isInteger(rounded)))
+  if (exact === undefined || (isInteger && /[.e]/i.test(text)))
     return { problem: isInteger ? "Enter a whole number." : "Enter a number, such as 2.5." };
 
   // A bound can be one of the exact numbers that parseJson returns.
@@ -39,8 +39,7 @@ function readNumber(text, { minimum = -Infinity, maximum = Infinity }, isInteger
   if (maximum !== Infinity && rounded > Number(fieldText(maximum)))
     return { problem: `Enter at most ${fieldText(maximum)}.` };
 
-  // Normalize small integers, because the API rejects 1.0 and 1e3 in an integer field.
-  return { value: isInteger && Number.isSafeInteger(rounded) ? rounded : exact };
+  return { value: exact };
 }
 
 /**
