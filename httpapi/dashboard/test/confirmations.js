@@ -137,6 +137,7 @@ export async function listConfirmations({ api, page, namespace, button, enter })
     await page.locator(".settings li", { hasText: "changed by the test" }).waitFor();
   };
   const { settings } = await get("settings");
+  const undecided = { steps: [{ name: "charge", saga: "s", compensation: "refund" }], rollback: { state: "failed" } };
   const overridden = { settings: { settings: [{ ...settings[0], overridden: true }] } };
 
   /** @type {Confirmation[]} */
@@ -181,6 +182,7 @@ export async function listConfirmations({ api, page, namespace, button, enter })
     { file: "job-actions.js", path: delayed, button: "Cancel", asksOnlyForReason: true },
     { file: "job-actions.js", path: delayed, button: "Force cancel", shows: { [delayed]: { steps: { cleanup: { timeout: "1m" } } } } },
     { file: "job-actions.js", path: failed, button: "Delete", rival: () => rerun(failed) },
+    { file: "job-actions.js", path: failed, button: "Roll back", shows: { [failed]: { steps: { sagas: undecided } } } },
     { file: "job-retry.js", path: failed, button: "Retry with recorded input", shows: retryAdvice({ use_recorded: true }) },
     { file: "jobs-bulk.js", path: "jobs?filter=tag%3Dlisted", before: select, button: "Delete", rival: () => rerun(`jobs/${listed}`) },
     { file: "jobs-bulk.js", path: "jobs?filter=tag%3Dlisted", before: select, button: "Retry", isVariant: true },

@@ -103,7 +103,7 @@ export async function listForms({ api, page, cluster, namespace }) {
     { file: "identities.js", path: ownRow, open: ["Grant role"], submit: "Grant", fill: { Queues: "mail" } },
     { file: "job-actions.js", path: `jobs/${id}`, open: ["Edit"], submit: "Save", fill: { Priority: "8" },
       deleted: false, loads: job, rival: () => api("PATCH", job, { payload: { n: 2 } }) },
-    { file: "job-actions.js", path: `jobs/${pinned.id}`, open: ["Change version"], submit: "Save", fill: { Pinned: "v2" } },
+    { file: "job-actions.js", path: `jobs/${pinned.id}`, open: ["Change version"], submit: "Save", fill: { Pinned: "v2" }, isVariant: true },
     { file: "job-new.js", path: "jobs/new?type=ship", submit: "Submit", fill: { hosts: "db1", tags: "urgent" } },
     { file: "job-retry.js", path: `jobs/${failed.id}`, open: ["Retry from step"], submit: "Retry", fill: {} },
     { file: "job-steps.js", path: `jobs/${waiting.id}`, open: ["Send signal"], submit: "Send", fill: { Input: "7" } },

@@ -1,7 +1,7 @@
 // What the user must know before an action on a job. The single and the bulk form of an action show the same warnings.
 
 import { errorSummary, formatCount } from "./format.js";
-import { isInSaga, owedSteps, owesRollback } from "./sagas.js";
+import { isInSaga } from "./sagas.js";
 
 /** @import { Api } from "./api_gen.js" */
 
@@ -23,8 +23,6 @@ const warningsByAction = {
     ];
   },
   delete: (job) => [
-    owesRollback(job) &&
-      `Its saga is unfinished, and these steps will never be undone: ${owedSteps(job).join(", ") || "none"}.`,
     job.parent &&
       job.state !== "completed" &&
       "Its parent can then no longer resume this child, so a retry may have to repeat the child's completed steps.",

@@ -12,6 +12,21 @@ export const isRollingBack = (job) => !!job.steps?.sagas?.rollback && !job.finis
 export const owesRollback = (job) => !!job.steps?.sagas?.rollback && job.state === "failed";
 
 /**
+ * Reports whether a job finishes when its rollback does, so that its handler never runs again.
+ * @param {Api<"Job">} job
+ */
+export const endsAfterRollback = (job) => isRollingBack(job) && job.steps?.sagas?.rollback?.state !== "pending";
+
+/**
+ * Reports whether a job was cancelled during a saga that is still undecided. A retry would continue the saga.
+ * @param {Api<"Job">} job
+ */
+export function isCancelledSaga(job) {
+  const rollback = job.steps?.sagas?.rollback;
+  return owesRollback(job) && rollback?.state === "cancelled" && !rollback.decided;
+}
+
+/**
  * Reports whether a job has a saga block that has neither ended normally nor been rolled back.
  * @param {Api<"Job">} job
  */

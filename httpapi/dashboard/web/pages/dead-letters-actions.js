@@ -8,14 +8,8 @@ import { openFormDialog } from "../lib/form-dialog.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { sameJson } from "../lib/json.js";
 import { toast } from "../lib/toast.js";
-import {
-  bulkActions,
-  ownerAdvice,
-  textFilterWarning,
-  untilNow,
-  warningsForMatches,
-  watchOperation,
-} from "./jobs-bulk.js";
+import { bulkActions, untilNow, watchOperation } from "./jobs-bulk.js";
+import { ownerAdvice, textFilterWarning, warningsForMatches } from "./jobs-bulk-warnings.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -46,13 +40,13 @@ export function toastResult(response, verb) {
       text: `${formatCount(response.changed, "job")} ${verb}`,
       detail: `These jobs were skipped, because a job that they depend on was deleted: ${response.dependency_deleted.join(", ")}. Open one to run it anyway.`,
     });
-  else if (verb === "retried" && response.changed < response.matched)
+  else if (response.changed < response.matched)
     toast({
       kind: response.changed ? "done" : "error",
-      text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} retried`,
+      text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} ${verb}`,
       detail: response.need_step
         ? `Open these jobs to retry them from a step: ${response.need_step.join(", ")}.`
-        : `${ownerAdvice} A job is also skipped if another job has its unique key, or if it is a cancelled saga.`,
+        : way?.skips,
     });
   else if (response.awaiting_turn)
     toast({

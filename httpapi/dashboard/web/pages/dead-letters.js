@@ -26,7 +26,7 @@ import {
   toastResult,
   useNothingToRetry,
 } from "./dead-letters-actions.js";
-import { ownerAdvice } from "./jobs-bulk.js";
+import { ownerAdvice } from "./jobs-bulk-warnings.js";
 import { OtherFailures, useIncidentEnd } from "./outage.js";
 
 /** @import { Api } from "../lib/api_gen.js" */

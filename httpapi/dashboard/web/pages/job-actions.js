@@ -8,9 +8,9 @@ import { navigate, link } from "../lib/router.js";
 import { atRevision } from "../lib/mutate.js";
 import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
-import { retryFromAction, retryRecordedAction, reviewChildRetry } from "./job-retry.js";
+import { retryFromAction, retryRecordedAction, retryWarning } from "./job-retry.js";
 import { jobWarnings } from "../lib/job-warnings.js";
-import { isInSaga, isRollingBack, owedSteps, owesRollback } from "../lib/sagas.js";
+import { endsAfterRollback, isCancelledSaga, isInSaga, isRollingBack, owedSteps, owesRollback } from "../lib/sagas.js";
 import { fieldOf, sameJson } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -44,6 +44,9 @@ function promotionEffects({ steps, awaits_turn, schedule, waiting_for }) {
  */
 export const isCleaningUp = (job) => !!job.steps?.cleanup?.until && !job.finished_at && !job.cancel_requested;
 
+/** @param {Api<"Job">} job */
+const isUncancelled = (job) => !job.finished_at && !job.cancel_requested;
+
 /**
  * Reports, for each action that also exists in bulk, whether a job's state allows it.
  * @satisfies {Record<string, (job: Api<"Job">) => boolean>}
@@ -53,8 +56,8 @@ export const jobAllows = {
     job.finished_at
       ? job.state !== "completed" && !job.run_step
       : isDelayed(job) && (!job.steps?.suspended || awaitsStepRetry(job)),
-  set: (job) => job.state === "pending" || job.state === "scheduled",
-  cancel: (job) => !job.finished_at && !job.cancel_requested,
+  set: (job) => (job.state === "pending" || job.state === "scheduled") && !endsAfterRollback(job),
+  cancel: (job) => isUncancelled(job) && !job.steps?.sagas?.cancel_requested && !endsAfterRollback(job),
   delete: (job) => !!job.finished_at,
 };
 
@@ -89,7 +92,7 @@ const jobPatchSchema = {
 /**
  * Removes the fields that the node would refuse to change in a job.
  * @param {Api<"Job">} job
- * @param {object} fields
+ * @param {Record<string, object>} fields
  */
 function editableFields(job, fields) {
   const { done, more, waits, child_steps, continuations } = job.steps ?? {};
@@ -100,46 +103,60 @@ function editableFields(job, fields) {
   return Object.fromEntries(Object.entries(fields).filter(([name]) => !fixed.includes(name)));
 }
 
-/** @param {Api<"Job">} job */
-function editJob(job) {
-  const at = path("/v1/jobs/{id}", job.id);
+/**
+ * Opens a form that sends the fields of a job that the user changes.
+ * @param {number} id
+ * @param {string} title
+ * @param {{properties: Record<string, object>, required: string[]}} schema
+ */
+function openPatchForm(id, title, schema) {
+  const at = path("/v1/jobs/{id}", id);
+  let stored = {};
   const load = async () => {
-    const { priority, queue, payload, revision } = await get(at);
-    return { value: editableFields(job, { priority, queue, payload }), revision };
+    const job = await get(at);
+    stored = Object.fromEntries(Object.entries(job).filter(([name]) => name in schema.properties));
+    return { value: stored, revision: job.revision };
   };
-  const changes = (/** @type {object} */ value, /** @type {object} */ before) =>
-    Object.fromEntries(Object.entries(value).filter(([name, v]) => !sameJson(v, fieldOf(before, name))));
+  const changes = (/** @type {object} */ value) =>
+    Object.fromEntries(Object.entries(value).filter(([name, v]) => !sameJson(v, fieldOf(stored, name))));
+
   return openFormDialog({
-    title: `Edit job ${job.id}`,
-    schema: {
-      properties: editableFields(job, jobPatchSchema.properties),
-      required: ["priority", "queue", ...(job.payload === undefined ? [] : ["payload"])], // none can be removed
-    },
+    title,
+    schema,
     load,
     yes: "Save",
-    call: (/** @type {Api<"JobPatch">} */ value, before) => request("PATCH", at, { body: changes(value, before) }),
-    cli: ({ delay, ...value }, before) => [
-      "job",
-      "set",
-      job.id,
-      ...cliFlags({ ...changes(value, before), run_at: delay }),
-    ],
-    done: `Job ${job.id} updated`,
+    prepare: async (value) => {
+      if (!Object.keys(changes(value)).length) throw new Error("Nothing to save, because the job has these values.");
+    },
+    call: (/** @type {Api<"JobPatch">} */ value) => request("PATCH", at, { body: changes(value) }),
+    cli: ({ delay, ...value }) => ["job", "set", id, ...cliFlags({ ...changes(value), run_at: delay })],
+    done: `Job ${id} updated`,
   });
 }
 
 /** @param {Api<"Job">} job */
-function repinJob({ id }) {
-  const at = path("/v1/jobs/{id}", id);
-  return openFormDialog({
-    title: `Change the version of job ${id}`,
-    schema: { properties: { pinned_version: pinnedVersionField }, required: ["pinned_version"] },
-    load: () => get(at).then(({ pinned_version, revision }) => ({ value: { pinned_version }, revision })),
-    yes: "Save",
-    call: (/** @type {Api<"JobPatch">} */ body) => request("PATCH", at, { body }),
-    cli: (body) => ["job", "set", id, ...cliFlags(body)],
-    done: `Job ${id} updated`,
+const editJob = (job) =>
+  openPatchForm(job.id, `Edit job ${job.id}`, {
+    properties: editableFields(job, jobPatchSchema.properties),
+    required: ["priority", "queue", ...(job.payload === undefined ? [] : ["payload"])], // none can be removed
   });
+
+/** @param {Api<"Job">} job */
+const repinJob = ({ id }) =>
+  openPatchForm(id, `Change the version of job ${id}`, {
+    properties: { pinned_version: pinnedVersionField },
+    required: ["pinned_version"],
+  });
+
+/** @param {Api<"Job">} job */
+function describeDeletion(job) {
+  const sentences = [
+    "This permanently deletes the job, including its log and result.",
+    isInSaga(job) &&
+      `Its saga is unfinished, and these steps will never be undone: ${owedSteps(job).join(", ") || "none"}.`,
+    ...jobWarnings("delete", job),
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 /** @param {unknown} job */
@@ -181,10 +198,10 @@ export function jobActions(job, advice) {
       !advice?.from &&
       (job.parent ? advice?.job === id : jobAllows.retry(job)) && {
         label: "Retry",
-        ...(job.parent && { review: () => reviewChildRetry(id) }),
+        ...((job.parent ?? isCancelledSaga(job)) && { review: async () => ({ confirm: await retryWarning(job) }) }),
         needs: "submit",
         on: executionTarget(job),
-        primary: !advice?.use_recorded,
+        primary: !advice?.use_recorded && !isCancelledSaga(job),
         call: atRevision(post("retry"), job.revision),
         cli: ["job", "retry", id],
         done: `Job ${id} will be retried`,
@@ -253,7 +270,7 @@ export function jobActions(job, advice) {
         cli: ["job", "cancel", id],
         then: reportCancellation,
       },
-    (!!job.keeps_keys_for || (jobAllows.cancel(job) && (!!cleanup || isInSaga(job)))) && {
+    (!!job.keeps_keys_for || (isUncancelled(job) && (!!cleanup || isInSaga(job)))) && {
       label: "Force cancel",
       needs: "submit",
       danger: true,
@@ -277,9 +294,7 @@ export function jobActions(job, advice) {
       label: "Delete",
       needs: "operate",
       danger: true,
-      confirm: ["This permanently deletes the job, including its log and result.", ...jobWarnings("delete", job)].join(
-        " ",
-      ),
+      confirm: describeDeletion(job),
       call: request("DELETE", path("/v1/jobs/{id}", id), owesRollback(job) ? { query: { force: true } } : {}),
       seen: { revision: job.revision },
       cli: ["job", "delete", id, ...(owesRollback(job) ? ["--force"] : [])],

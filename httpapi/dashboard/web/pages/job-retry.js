@@ -8,6 +8,7 @@ import { useForm } from "../lib/form-state.js";
 import { formatCount } from "../lib/format.js";
 import { atRevision } from "../lib/mutate.js";
 import { useResource } from "../lib/resource.js";
+import { isCancelledSaga } from "../lib/sagas.js";
 import { toast } from "../lib/toast.js";
 
 /** @import { FieldEvent } from "../lib/ui.js" */
@@ -59,10 +60,17 @@ const aloneWarning = ({ former_parent }) =>
   former_parent &&
   `Job ${former_parent} no longer waits for this child, and keeps the recorded failure. The child runs alone.`;
 
-/** @param {number} id */
-export const reviewChildRetry = async (id) => ({
-  confirm: aloneWarning(await get(path("/v1/jobs/{id}/retry-plan", id))),
-});
+/**
+ * Returns what the user must know before the retry of a finished job, or "".
+ * @param {Api<"Job">} job
+ */
+export async function retryWarning(job) {
+  const warnings = [
+    isCancelledSaga(job) && "This job was cancelled. A retry continues its saga anyway, instead of undoing its steps.",
+    job.parent && aloneWarning(await get(path("/v1/jobs/{id}/retry-plan", job.id))),
+  ];
+  return warnings.filter(Boolean).join(" ");
+}
 
 /** @param {{id: number, from?: string, close: () => void}} props */
 function RetryForm({ id, from = "", close }) {

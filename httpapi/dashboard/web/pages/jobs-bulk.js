@@ -1,94 +1,64 @@
 // Applies an action to listed jobs, or to all jobs that match a filter.
 
 import { html } from "../lib/ui.js";
-import { get, getIfExists, namespace, path, queryString, request, send } from "../lib/api.js";
+import { get, namespace, path, queryString, request, send } from "../lib/api.js";
 import { onChanges, refreshAll } from "../lib/changes.js";
 import { confirmDialog } from "../lib/dialog.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { formatCount, formatNumber } from "../lib/format.js";
-import { countWarnings, jobWarnings } from "../lib/job-warnings.js";
 import { fieldOf } from "../lib/json.js";
 import { atRevision, mutate } from "../lib/mutate.js";
 import { readFresh } from "../lib/recheck.js";
 import { link } from "../lib/router.js";
+import { isCancelledSaga } from "../lib/sagas.js";
 import { toast, toastError } from "../lib/toast.js";
 import { jobAllows } from "./job-actions.js";
 import { cancellationOrder } from "./cancel-order.js";
+import {
+  cancelledSagaAdvice,
+  owedRollbackAdvice,
+  ownerAdvice,
+  warningsFor,
+  warningsForMatches,
+} from "./jobs-bulk-warnings.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { ApiRequest, Draft } from "../lib/routes.js" */
 
 /**
  * @typedef {"cancel" | "retry" | "delete" | "set"} Verb
- * @typedef {{verb: Verb, label: string, done: string, danger?: boolean}} BulkAction
+ * @typedef {{verb: Verb, label: string, done: string, danger?: boolean, skips?: string}} BulkAction  skips has the
+ *   usual reasons why the cluster leaves a matching job unchanged.
  * @typedef {Pick<Api<"OperationPreview">, "matched" | "matched_is_lower_bound">} MatchCount
  */
 
 /** @type {BulkAction} */
-export const retry = { verb: "retry", label: "Retry", done: "retried" };
+export const retry = {
+  verb: "retry",
+  label: "Retry",
+  done: "retried",
+  skips: `${ownerAdvice} ${cancelledSagaAdvice} A job is also skipped if another job has its unique key.`,
+};
 
 /** @type {BulkAction[]} */
 export const bulkActions = [
   retry,
   { verb: "set", label: "Edit", done: "updated" },
   { verb: "cancel", label: "Cancel", done: "cancelled", danger: true },
-  { verb: "delete", label: "Delete", done: "deleted", danger: true },
+  {
+    verb: "delete",
+    label: "Delete",
+    done: "deleted",
+    danger: true,
+    skips: `${owedRollbackAdvice} A job is also kept while other jobs depend on it.`,
+  },
 ];
-
-export const ownerAdvice =
-  "The job of a workflow step can be retried only through its run. Retry a child job from its own page or, if its parent has failed, from the parent's.";
 
 /** The number of IDs that a confirmation lists. */
 const maxListedIds = 50;
 
 /** The number of rejections that a result explains. */
 const maxListedErrors = 3;
-
-/** The number of a filter's newest jobs that are checked for warnings. */
-const maxCheckedJobs = 500;
-
-/** The number of jobs with durable steps that are loaded in full for that check. */
-const maxLoadedJobs = 50;
-
-/** @param {Record<string, string>} query */
-export const textFilterWarning = (query) =>
-  query["text"] ? "The term text= also matches payloads and labels. To match only errors, use error=." : "";
-
-/**
- * Returns the warnings that the action would show for each of the jobs.
- * @param {Verb} verb
- * @param {Api<"Job">[]} jobs
- */
-async function warningsFor(verb, jobs) {
-  // A listed job lacks the details of its steps, which determine what its cancellation does.
-  const durable = verb === "cancel" ? jobs.filter((job) => job.steps) : [];
-  const loaded = await Promise.all(
-    durable.slice(0, maxLoadedJobs).map((job) => getIfExists(path("/v1/jobs/{id}", job.id))),
-  );
-  const warnings = jobs.flatMap((job) => jobWarnings(verb, loaded.find((full) => full?.id === job.id) ?? job));
-  const unchecked = durable.length - loaded.length;
-  return [
-    ...countWarnings(warnings),
-    ...(unchecked
-      ? [`${formatCount(unchecked, "more job")} with durable steps may have descendants, which are cancelled too.`]
-      : []),
-  ];
-}
-
-/**
- * Returns the warnings for an action on the jobs that match a query.
- * @param {Verb} verb
- * @param {Record<string, string>} query
- */
-export async function warningsForMatches(verb, query) {
-  const warnings = [textFilterWarning(query)];
-  if (verb === "cancel" || verb === "delete") {
-    const { jobs, next_cursor } = await get("/v1/jobs", { ...query, brief: true, limit: maxCheckedJobs });
-    warnings.push(...(await warningsFor(verb, jobs)));
-    if (next_cursor) warnings.push(`Only the newest ${formatCount(jobs.length, "job")} were checked for side effects.`);
-  }
-  return warnings.filter(Boolean);
-}
 
 /** @param {string[]} texts */
 const paragraphs = (texts) => texts.map((text) => html`<p>${text}</p>`);
@@ -186,9 +156,13 @@ export function watchOperation(op, way) {
       now.error,
     ];
     show({
-      kind: now.failed || now.error ? "error" : "done",
+      kind: now.failed || now.error || (now.skipped && !now.done) ? "error" : "done",
       text: `${formatCount(now.done, "job")} ${way.done}`,
-      detail: [rest.filter(Boolean).join(", "), now.errors?.slice(0, maxListedErrors).map(rejection)],
+      detail: [
+        rest.filter(Boolean).join(", "),
+        !!now.skipped && way.skips && html`<br />${way.skips}`,
+        now.errors?.slice(0, maxListedErrors).map(rejection),
+      ],
     });
   };
   const unsubscribe = onChanges(() => void look());
@@ -324,12 +298,14 @@ export async function applyToMatching(way, shown, set) {
 }
 
 /**
- * Reports whether a retry of several jobs includes a job. It skips a child that no parent waits for.
+ * Reports whether a retry of several jobs includes a job. Like an operation, it skips a cancelled saga and a child
+ * that no parent waits for.
  * @param {Api<"Job">} job
  */
-async function isAwaitedOrRoot({ id, parent, finished_at }) {
-  if (!parent || !finished_at) return true;
-  const plan = await get(path("/v1/jobs/{id}/retry-plan", id)).catch((err) => {
+async function isRetriedInBulk(job) {
+  if (isCancelledSaga(job)) return false;
+  if (!job.parent || !job.finished_at) return true;
+  const plan = await get(path("/v1/jobs/{id}/retry-plan", job.id)).catch((err) => {
     if (err.status !== 409) throw err;
   });
   return plan?.jobs.length === 1 && !plan.former_parent;
@@ -350,11 +326,15 @@ function listIds(jobs) {
  */
 export async function applyToListed(way, selected, set) {
   const allowed = await Promise.all(
-    selected.map((job) => jobAllows[way.verb](job) && (way !== retry || isAwaitedOrRoot(job))),
+    selected.map((job) => jobAllows[way.verb](job) && (way !== retry || isRetriedInBulk(job))),
   );
   const jobs = selected.filter((_, i) => allowed[i]).sort((a, b) => a.id - b.id);
   const skipped = selected.filter((_, i) => !allowed[i]);
-  const advice = way === retry && skipped.some((job) => job.parent ?? job.run_step) ? ownerAdvice : "";
+  const reasons = [
+    skipped.some((job) => job.parent ?? job.run_step) && ownerAdvice,
+    skipped.some(isCancelledSaga) && cancelledSagaAdvice,
+  ];
+  const advice = way === retry ? reasons.filter(Boolean).join(" ") : "";
   if (!jobs.length) throw new Error(`None of these jobs can be ${way.done} here. ${advice}`);
 
   const text = html`<p>This applies to ${listIds(jobs)}.</p>
