@@ -88,6 +88,8 @@ export async function a_blocked_ordering_key_explains_itself(t) {
   const last = await api("POST", "/v1/jobs", ordered);
   await until(async () => (await api("GET", `/v1/jobs/${front.id}`)).failures);
 
+  await visit("jobs");
+  await page.getByRole("row", { name: "poison event" }).locator(".state", { hasText: "retrying" }).waitFor();
   await visit(`jobs/${front.id}`);
   await expectText("2 jobs with the ordering key acme cannot start");
   await t.state("retrying");

@@ -174,6 +174,6 @@ export function adviceText({ text, parts }) {
     const isOpen = !offer.filter && globalThis.location?.hash.split("?")[0] === "#/" + offer.page.join("/");
     return isOpen && !control ? "this page" : `“${control ?? offer.view}”`;
   });
-  // A sentence that only directs the user to the open page is left out.
-  return words?.join("").replace(/ To [^.]*, use this page\./, "") ?? text;
+  // Leave out a sentence that only directs the user to the open page, or to a form that only approvers see.
+  return words?.join("").replace(/ To [^.]*, use (this page|“Approve”)\./, "") ?? text;
 }

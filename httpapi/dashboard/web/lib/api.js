@@ -141,12 +141,20 @@ function retryAfterOf(response) {
 }
 
 /**
- * Sends a request and returns the parsed JSON response, or null if the body is empty.
+ * Sends a request and returns the parsed JSON response, or null if the body is empty. It fails after readTimeout.
  * @template R
  * @param {ApiRequest<R>} call
  * @param {AbortSignal} [signal]
  */
-export const send = async (call, signal) => /** @type {R} */ (await readJson(await fetchResponse(call, signal)));
+export const send = (call, signal) => withReadTimeout(signal, (signal) => sendWithoutTimeout(call, signal));
+
+/**
+ * @template R
+ * @param {ApiRequest<R>} call
+ * @param {AbortSignal} [signal]
+ */
+export const sendWithoutTimeout = async (call, signal) =>
+  /** @type {R} */ (await readJson(await fetchResponse(call, signal)));
 
 /** @param {Response} response */
 export async function readJson(response) {
@@ -188,8 +196,7 @@ async function withReadTimeout(signal, read) {
  * @param {QueryOf<"GET", P>} [query]
  * @param {AbortSignal} [signal]
  */
-export const get = (path, query, signal) =>
-  withReadTimeout(signal, (signal) => send(request("GET", path, { query }), signal));
+export const get = (path, query, signal) => send(request("GET", path, { query }), signal);
 
 /**
  * Works like get(), but resolves to undefined if the resource does not exist.

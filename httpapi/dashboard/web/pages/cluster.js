@@ -2,7 +2,7 @@
 
 import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { fetchResponse, request, send } from "../lib/api.js";
+import { fetchResponse, request, sendWithoutTimeout } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
@@ -33,7 +33,7 @@ export function nodeState({ leader, alive, state = "ready" }, isStale) {
 async function verify() {
   const change = toast({ kind: "busy", text: "Comparing data across nodes…" });
   try {
-    const v = await send(request("POST", "/v1/cluster/verify"));
+    const v = await sendWithoutTimeout(request("POST", "/v1/cluster/verify"));
     const missing = v.missing?.length ? ` No response from ${v.missing.join(", ")}.` : "";
     if (v.equal && v.anomalies) {
       change({

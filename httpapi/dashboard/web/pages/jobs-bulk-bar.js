@@ -62,7 +62,7 @@ function BulkEditForm({ close }) {
 /** @param {{filter: string, selection: import("../lib/list.js").Selection<Api<"Job">>}} props */
 export function BulkActionBar({ filter, selection }) {
   const { all, rows: jobs } = selection;
-  const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount>>} */ ({}));
+  const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount | "failed">>} */ ({}));
   // If all matching jobs are selected, send a dry run of each action to count the jobs that the
   // action would affect. Each action's button stays disabled until the count arrives.
   useEffect(() => {
@@ -72,9 +72,7 @@ export function BulkActionBar({ filter, selection }) {
     for (const { verb } of bulkActions) {
       previewOperation(verb, filter, end.signal).then(
         (m) => setCounts((c) => ({ ...c, [verb]: m })),
-        (e) =>
-          end.signal.aborted ||
-          setCounts((c) => ({ ...c, [verb]: { matched: 0, matched_is_lower_bound: false, error: e } })),
+        () => end.signal.aborted || setCounts((c) => ({ ...c, [verb]: "failed" })),
       );
     }
     return () => end.abort();
@@ -120,13 +118,15 @@ export function BulkActionBar({ filter, selection }) {
     <span class="actions">
       ${permitted.map((w) => {
         const n = counts[w.verb];
+        // If the count has failed, a click counts again or shows the error.
+        const mayMatch = n === "failed" || n?.matched || n?.matched_is_lower_bound;
         return html`<button
           type="button"
           class=${w.danger ? "danger" : ""}
-          disabled=${all ? !n?.matched && !n?.matched_is_lower_bound : !eligible(w.verb).length}
+          disabled=${all ? !mayMatch : !eligible(w.verb).length}
           onClick=${() => run(w).catch((err) => toastError(err, w.label))}
         >
-          ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
+          ${w.label} ${all && html`<small>${n === "failed" ? "?" : formatMatchCount(n)}</small>`}
         </button>`;
       })}
       ${

@@ -267,9 +267,10 @@ async function backfill(name, workflow) {
       type: "object",
       properties: { reason: { type: "string", description: "An optional note that explains the backfill." } },
     },
+    value: { reason: range.reason },
     yes: `Create ${formatCount(counted.count, noun)}`,
-    call: (/** @type {Api<"BackfillRequest">} */ value) => request("POST", at, { body: { ...range, ...value } }),
-    cli: (value) => ["schedule", "backfill", name, ...cliFlags({ ...range, ...value })],
+    call: (/** @type {Api<"BackfillRequest">} */ { reason }) => request("POST", at, { body: { ...range, reason } }),
+    cli: ({ reason }) => ["schedule", "backfill", name, ...cliFlags({ ...range, reason })],
   });
   const list = workflow
     ? link("runs", { filter: "workflow=" + workflow })
