@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/orrery-io/orrery/api"
@@ -24,13 +25,9 @@ const logReaderCount = 4
 // every job with an attempt that logged more than 10 lines, and one in eight of the other jobs.
 func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []executionRecord) {
 	logged := map[attemptKey]int{}
-	endedOnFullDisk := map[attemptKey]bool{}
 	for _, r := range records {
 		k := attemptKey{r.Job, r.Fence}
 		logged[k] = max(logged[k], r.LoggedLineCount)
-		if r.Phase == "end" || r.Phase == "quit" {
-			endedOnFullDisk[k] = overlapsAny(ha.fullDiskPeriods, r.MonotonicNanos, r.MonotonicNanos)
-		}
 	}
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	work := make(chan *job.Job)
@@ -49,7 +46,7 @@ func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exe
 					}
 					k := attemptKey{int64(j.ID), uint64(a.Fence)}
 					want := logged[k]
-					if endedOnFullDisk[k] {
+					if ha.wasDiskFull(a.FinishedAt) {
 						got, want = excludeReportedTail(got, want)
 					}
 					checkAttemptLog(j, a, got, want, ha.violations)
@@ -72,6 +69,13 @@ func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exe
 	close(work)
 	wg.Wait()
 	ha.logf("checked %d lines in the logs of %d attempts", lines, attempts)
+}
+
+// wasDiskFull reports whether the only node had no disk space at a time that it recorded. A result can
+// arrive long after its handler has ended, so the agent's time does not decide whether its log was stored.
+func (ha *harness) wasDiskFull(at job.Time) bool {
+	const maxLead = 5 * job.Second // after a clock jump, the node's timestamps can be this far ahead
+	return slices.ContainsFunc(ha.fullDiskPeriods, func(p [2]job.Time) bool { return p[0] <= at && at <= p[1].Add(maxLead) })
 }
 
 func readAttemptLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []api.LogLine, err error) {

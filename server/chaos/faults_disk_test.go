@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
@@ -122,8 +123,8 @@ func fillDisk(ctx context.Context, h *harness, r *rand.Rand, duration time.Durat
 	n := h.nodes[r.IntN(len(h.nodes))]
 	n.allowExit()
 	if len(h.nodes) == 1 {
-		from := monotonicNow()
-		defer func() { h.fullDiskPeriods = append(h.fullDiskPeriods, monotonicRange{from, monotonicNow()}) }()
+		from := job.TimeOf(time.Now())
+		defer func() { h.fullDiskPeriods = append(h.fullDiskPeriods, [2]job.Time{from, job.TimeOf(time.Now())}) }()
 	}
 	if err := n.disk.fill(); err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -105,8 +106,8 @@ type harness struct {
 	faultCounts               map[string]int // by fault name
 	leaderKills               []leaderKill   // used to measure failover time
 	recoveryTimes             []time.Duration
-	// fullDiskPeriods holds the times when the only node had no disk space.
-	fullDiskPeriods []monotonicRange
+	// fullDiskPeriods holds the start and end of each period in which the only node had no disk space.
+	fullDiskPeriods [][2]job.Time
 	// overdueCommands counts the calls of startOverdueCommand.
 	overdueCommands atomic.Int64
 }
