@@ -38,7 +38,10 @@ func findUnnamedGates(file string, f *ast.File) (bad []string) {
 			key := types.ExprString(n.Key)
 			check(key, n.Value)
 			if row, ok := n.Value.(*ast.CompositeLit); ok && file == commandKindsFile && strings.HasPrefix(key, "Kind") {
-				check("minSchemaVersion", row.Elts[len(row.Elts)-1])
+				// A command of the first version needs no gate.
+				if version := row.Elts[len(row.Elts)-1]; types.ExprString(version) != "1" {
+					check("minSchemaVersion", version)
+				}
 			}
 		case *ast.FuncDecl:
 			for inner := range ast.Preorder(n) {
