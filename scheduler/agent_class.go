@@ -119,6 +119,38 @@ func classKeyOf(a *model.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), "\n")
 }
 
+// classKeyCache holds the latest results of classKeyOf, which sorts all of an agent's job types. After a failover,
+// many agents of a few programs are enabled in a row.
+type classKeyCache struct {
+	entries [8]classKeyEntry
+	next    int
+}
+
+type classKeyEntry struct {
+	key          string
+	namespace    string
+	queues       []string
+	capabilities []job.Capability
+	// accepts holds the results of AcceptsJobs for unpinned and pinned jobs.
+	accepts [2]bool
+}
+
+func (c *classKeyCache) keyOf(a *model.Agent) string {
+	accepts := [2]bool{a.AcceptsJobs(false), a.AcceptsJobs(true)}
+	for i := range c.entries {
+		e := &c.entries[i]
+		sameOffers := slices.Equal(e.queues, a.Queues) && slices.Equal(e.capabilities, a.Capabilities)
+		if e.key != "" && e.namespace == a.Namespace && e.accepts == accepts && sameOffers {
+			return e.key
+		}
+	}
+
+	key := classKeyOf(a)
+	c.entries[c.next] = classKeyEntry{key: key, namespace: a.Namespace, queues: a.Queues, capabilities: a.Capabilities, accepts: accepts}
+	c.next = (c.next + 1) % len(c.entries)
+	return key
+}
+
 // fairQueueLink returns the link to the class's fairQueue for a job queue, and creates it on first
 // use.
 func (c *agentClass) fairQueueLink(queue model.Key) *groupClassLink {

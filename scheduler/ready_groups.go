@@ -24,6 +24,7 @@ type readyGroups struct {
 	// classesByKey holds the agent classes, keyed by classKey. It excludes the classes
 	// that are pools, which the placement component stores.
 	classesByKey map[string]*agentClass
+	classKeys    classKeyCache
 	// classesToMatch lists the agent classes for which a dispatch may be possible: they may have
 	// both pending jobs and an agent with credit.
 	classesToMatch []*agentClass
@@ -276,7 +277,7 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 // getOrAddClass returns the class for agent a's queues and job types, without the withheld types. It
 // creates the class if needed.
 func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentClass {
-	key := classKeyOf(a) + "\n\n" + strings.Join(withheld, " ")
+	key := rg.classKeys.keyOf(a) + "\n\n" + strings.Join(withheld, " ")
 	if class := rg.classesByKey[key]; class != nil {
 		return class
 	}
