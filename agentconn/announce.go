@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -45,6 +46,7 @@ func (r *resumeState) observe(m *wire.Message, now time.Time) {
 // holds, and resends the final envelopes of recently closed sessions. It starts with the leases that
 // expire first, and spreads out the announcements that can wait.
 func (h *Hub) ReannounceSessions(ctx context.Context) {
+	h.sentDeclarations.reset()
 	if closed := h.closedSessions.finalEnvelopes(time.Now()); len(closed) > 0 {
 		h.cfg.SendToLeader(closed)
 	}
@@ -94,11 +96,16 @@ func (s *session) announceToLeader() {
 	}
 	s.mu.Unlock()
 
+	if s.hub.sentDeclarations.isDue(s.declarations.digest, time.Now()) {
+		hello.Declarations = job.JSON(s.declarations.text.Value())
+	}
+
 	env := wire.Envelope{
-		OpenSessionHello:  &hello,
-		Reannounced:       snapshot.welcomed,
-		UnackedDispatches: snapshot.unackedDispatches,
-		Messages:          s.unackedRejects.unackedMessages(),
+		DeclarationsDigest: s.declarations.digest,
+		OpenSessionHello:   &hello,
+		Reannounced:        snapshot.welcomed,
+		UnackedDispatches:  snapshot.unackedDispatches,
+		Messages:           s.unackedRejects.unackedMessages(),
 	}
 	env.Address, _, _ = net.SplitHostPort(s.remoteAddr) // empty for a connection without an IP address
 	if snapshot.welcomed && len(snapshot.pendingResults) == 0 {

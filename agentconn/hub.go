@@ -110,6 +110,8 @@ type Hub struct {
 	stop       context.CancelFunc
 	runStarted chan struct{} // closed when Run starts
 
+	sentDeclarations sentDeclarations
+
 	mu      sync.RWMutex
 	running bool
 	// secondClusterReason is set by RejectAgentsOfSecondCluster.

@@ -29,7 +29,7 @@ Definitions are optional: you can submit jobs of any type without defining it.`,
 	}, newTypeLsCmd(a),
 		&cobra.Command{
 			Use:     "show NAME",
-			Short:   "Show the definition of a job type",
+			Short:   "Show the definition of a job type and the options of its task",
 			Example: `  orrery type show email.send`,
 			Args:    oneArg("a job type"),
 			RunE:    runEShowByName(a, (*client.TypesService).Get, a.showType),
@@ -50,7 +50,9 @@ Definitions are optional: you can submit jobs of any type without defining it.`,
 		&cobra.Command{
 			Use:   "rm NAME...",
 			Short: "Delete job type definitions but keep their jobs",
-			Args:  oneOrMore("job types"),
+			Long: `Delete job type definitions but keep their jobs. For a type without a definition, delete the
+options that agents have declared for its task. Connected agents declare them again.`,
+			Args: oneOrMore("job types"),
 			RunE: runEForEachName(a, "definition of type %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
 				return c.Types.Delete(ctx, name, client.Precondition{})
 			}),
@@ -155,7 +157,7 @@ func (a *app) showType(jobType *api.JobType, now time.Time) error {
 		"agents", jobType.Agents,
 		"updated", output.FormatTimestampWithAge(jobType.UpdatedAt, now),
 		"updated by", jobType.UpdatedBy,
-		"revision", jobType.Rev,
+		"revision", output.NumberOrEmpty(jobType.Rev),
 	)
 	if err != nil {
 		return err
@@ -170,9 +172,26 @@ func (a *app) showType(jobType *api.JobType, now time.Time) error {
 		rules = append(rules, text)
 	}
 
+	a.showEffectiveOptions(jobType.EffectiveOptions)
 	a.out.PrintSection("error rules", strings.Join(rules, "\n"))
 	a.out.PrintSection("schema", output.IndentJSON(jobType.Schema))
 	return nil
+}
+
+// showEffectiveOptions prints the options of the queues whose agents declare any. The others have only the defaults.
+func (a *app) showEffectiveOptions(groups []api.QueueOptions) {
+	sources := map[string]string{api.SourceType: "default of the type", api.SourceTask: "declared by the task"}
+	for _, group := range groups {
+		if len(group.Queues) == 0 {
+			continue
+		}
+
+		var lines []string
+		for _, option := range group.Options {
+			lines = append(lines, fmt.Sprintf("%s: %s (%s)", option.Name, option.Value, sources[option.Source]))
+		}
+		a.out.PrintSection("options of jobs submitted to "+strings.Join(group.Queues, ", "), strings.Join(lines, "\n"))
+	}
 }
 
 func newTypePauseCmd(a *app) *cobra.Command {

@@ -209,6 +209,19 @@ func (m *Machine) Types() []*model.Type {
 	return entry.AllRows(m.memory().Types)
 }
 
+// Declaration returns the declaration with a key from model.DeclarationKey, or nil.
+func (m *Machine) Declaration(key model.Key) *model.Declaration {
+	return m.memory().Declarations.Row(key)
+}
+
+// Declarations returns the declarations that satisfy a condition, sorted by key.
+func (m *Machine) Declarations(matches func(*model.Declaration) bool) []*model.Declaration {
+	return entry.RowsWhere(m.memory().Declarations, matches)
+}
+
+// DeclarationCount returns the number of declarations.
+func (m *Machine) DeclarationCount() int { return m.memory().Declarations.Len() }
+
 // Limits returns all declared or paused limits, sorted by namespace and key.
 func (m *Machine) Limits() []*model.Limit {
 	return entry.AllRows(m.memory().Limits)

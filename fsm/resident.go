@@ -64,6 +64,11 @@ func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
 		subjectToLimit = subjectToLimit && set.Agents.Stats.Bytes()+set.Enrollments.Stats.Bytes() >= limit/4
 		limit += limit / 4
 		subjectToQuota = false
+	case *command.SetDeclarations:
+		// Other rows must not keep a task from getting its options, and agents must not use up the whole limit.
+		subjectToLimit = subjectToLimit && set.Declarations.Stats.Bytes() >= limit/2
+		limit /= 2
+		subjectToQuota = false
 	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
 		subjectToQuota = false
 	case *command.StartRun: // the quota rejects a new run, so that it never blocks the steps of an accepted one
@@ -118,6 +123,11 @@ func growsResidentRows(set *tables.Set, item *command.Item) (grows bool) {
 			return true
 		}
 		return c.Spec.Template.Queue != old.Template.Queue && isNewQueue(c.Spec.Template.Queue)
+	case *command.SetDeclarations:
+		return slices.ContainsFunc(c.Set, func(d model.Declaration) bool {
+			old := set.Declarations.Row(model.DeclarationKey(item.Namespace, d.Type, d.Queue))
+			return old == nil || len(d.Options.Encode()) > len(old.Options.Encode())
+		})
 	case *command.LabelAgents:
 		return len(c.Set) > 0
 	case *command.SetResourceOwner:
@@ -163,7 +173,9 @@ func declaredAgentBytes(a *model.Agent) int {
 }
 
 // declaredScheduleBytes returns the size of a schedule's definition. It omits the fields that depend on
-// who stores the schedule, so that storing the same definition again does not count as growth.
+// its task or on who stores it, so that storing the same definition again does not count as growth.
 func declaredScheduleBytes(s *model.ScheduleSpec) int {
+	s = new(*s)
+	s.Template.Task = nil
 	return s.Msgsize() - len(s.RunAs) - len(s.Template.CreatedBy)
 }

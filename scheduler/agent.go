@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/census"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
@@ -23,6 +24,9 @@ type agent struct {
 	pinVersions map[string]string
 	// remoteTimeouts is the result of remoteTimeoutsOf for the latest session.
 	remoteTimeouts map[string]job.Duration
+	// program identifies the declarations, job types and queues of the latest session. It is zero until a
+	// node has announced one.
+	program census.Program
 	// sessionID and nodeID identify the latest session.
 	sessionID   string
 	nodeID      string

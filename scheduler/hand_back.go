@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -27,6 +28,7 @@ type handBack struct {
 	attempt       *attempt
 	previousPhase attemptPhase
 	agentIdentity string
+	capabilities  []job.Capability
 	options       job.JSON
 }
 
@@ -37,6 +39,7 @@ func (t *leaderTerm) queueHandBack(att *attempt, options job.JSON) {
 		attempt:       att,
 		previousPhase: att.phase,
 		agentIdentity: att.agent.registration.Identity,
+		capabilities:  att.agent.registration.Capabilities,
 		options:       options,
 	}})
 	att.advancePhase(onFinishProposed)
@@ -76,11 +79,13 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 		return cmd
 	}
 
-	spec, rejection := cfg.Admitter.WithBudget(budget.WithLimit(admission.MaxRequestCost)).AdmitDeclared(row, admission.Declaration{
-		Options: h.options,
-		Decode:  cfg.DecodeSubmission,
-		Agent:   access.Resolve(cfg.Machine, h.agentIdentity),
-		Creator: access.Resolve(cfg.Machine, row.CreatedBy),
+	admitter := cfg.Admitter.WithBudget(budget.WithLimit(admission.MaxRequestCost))
+	spec, missedOrder, rejection := admitter.AdmitDeclared(row, admission.Declaration{
+		Options:   h.options,
+		Decode:    cfg.DecodeSubmission,
+		Agent:     access.Resolve(cfg.Machine, h.agentIdentity),
+		Creator:   access.Resolve(cfg.Machine, row.CreatedBy),
+		ByPattern: !slices.ContainsFunc(h.capabilities, func(c job.Capability) bool { return c.Type == row.Type }),
 	})
 	if rejection != nil {
 		return refuse(rejection.Error())
@@ -90,6 +95,10 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 		return refuse(full.Message)
 	}
 	cmd.Spec = spec
+	if missedOrder != "" {
+		message := "the job was accepted before any agent had declared its task's ordering key, so it did not start; " + missedOrder
+		cmd.Refusal = job.Failure{Kind: command.InvalidOptionError, Message: fact.Truncate(message, maxRefusalBytes)}
+	}
 	return cmd
 }
 

@@ -32,6 +32,7 @@ func (t *leaderTerm) inboxLoop(ctx context.Context) {
 }
 
 func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *deferredEffects) {
+	t.declarations.keepDocument(env, now) // other sessions may refer to it, even if this one is rejected
 	if err := t.checkAgentOwner(env); err != nil {
 		t.rejectEnvelope(env, err, fx)
 		return

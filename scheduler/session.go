@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/census"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -132,7 +133,11 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 			//
 			// Registrations are refused on a full disk because an agent can reconnect any number of
 			// times. Writing each registration could use up the remaining space.
-			t.sendWelcome(a, env.Reannounced, drop, fx)
+			t.declarations.afterCount(a.program, fx, func(fx *deferredEffects) {
+				if a.hasOpenSession(session) {
+					t.sendWelcome(a, env.Reannounced, drop, fx)
+				}
+			})
 			return
 		}
 
@@ -174,6 +179,8 @@ func (t *leaderTerm) updateRegistration(a *agent, env *wire.Envelope, fx *deferr
 
 	a.registration = row
 	a.pinVersions = pinVersionsOf(&row)
+	a.program = census.ProgramOf(&row, env.DeclarationsDigest)
+	t.declarations.requestCount(a.program)
 	a.remoteTimeouts = remoteTimeoutsOf(row.Capabilities)
 	t.setHandlerStatuses(a, env.OpenSessionHello.Handlers)
 

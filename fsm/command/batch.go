@@ -69,7 +69,7 @@ func (*DeleteBatches) Kind() Kind { return KindDeleteBatches }
 func (c *CreateBatch) CallbackQueues() (queues []string) {
 	for _, t := range [...]*model.Template{c.Spec.OnSuccess, c.Spec.OnFailure, c.Spec.OnComplete} {
 		if t != nil {
-			queues = append(queues, t.Queue)
+			queues = append(queues, t.WithTask(nil).Queue)
 		}
 	}
 	return queues

@@ -4,7 +4,10 @@ package command
 
 //msgp:replace job.Time with:int64
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // Precondition is a precondition that a row must satisfy for a command to change it. The zero value
 // always holds.
@@ -35,7 +38,8 @@ type SetJobType struct {
 // Kind implements Command.
 func (*SetJobType) Kind() Kind { return KindSetJobType }
 
-// DeleteJobType deletes the definition of a job type and removes any pause.
+// DeleteJobType deletes the definition of a job type and removes any pause. If the type has neither, it deletes
+// the declarations of its task.
 type DeleteJobType struct {
 	Name         string       `msg:"n"`
 	Precondition Precondition `msg:"w"`
@@ -68,3 +72,14 @@ type SetCircuit struct {
 
 // Kind implements Command.
 func (*SetCircuit) Kind() Kind { return KindSetCircuit }
+
+// SetDeclarations stores the results of counting the options that agents declare.
+type SetDeclarations struct {
+	// Set holds the new or changed declarations. Apply fills in their namespace and time.
+	Set []model.Declaration `msg:"s,omitempty"`
+	// Remove holds the obsolete declarations. Only their types and queues matter.
+	Remove []model.Declaration `msg:"r,omitempty"`
+}
+
+// Kind implements Command.
+func (*SetDeclarations) Kind() Kind { return KindSetDeclarations }

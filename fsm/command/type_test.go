@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 var (
@@ -22,6 +23,12 @@ var (
 			Precondition: Precondition{MustExist: true, ExpectedRev: 9},
 		},
 		&DeleteJobType{Name: "email.send", Precondition: Precondition{MustExist: true}},
+		&SetDeclarations{
+			Set: []model.Declaration{{Type: "email.send", Queue: "default", Options: &model.TaskOptions{
+				Values: model.Template{Delay: job.Second}, Set: model.OptionDelay, NarrowsDisplacement: true,
+			}}},
+			Remove: []model.Declaration{{Type: "email.send", Queue: "old"}},
+		},
 		&SetCircuit{Name: "email.send", Open: true, Reason: "r"},
 		&PauseJobType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Precondition{MustNotExist: true}},
 		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, ExpectedRev: 13},

@@ -100,7 +100,7 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 	// not matter.
 	checks := []func(context.Context, *dbView) error{
 		c.loadStoredBytes, // before batches, jobs, logs, workflows and runs
-		c.checkNamespaces, c.checkTypes,
+		c.checkNamespaces, c.checkTypes, c.checkDeclarations,
 		c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, // load the counts that include jobs
 		c.checkJobs,
 		c.checkStepRows, c.checkQueues, // compare their rows with the totals from checkJobs

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/validate"
 )
@@ -142,6 +143,18 @@ func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
 			problemIf(!allTimesInRange(jobType.CreatedAt, jobType.UpdatedAt, jobType.PausedAt, jobType.PausedUntil), problemBadTimestamp),
 		)
 		c.reportIfProblem("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
+		return nil
+	})
+}
+
+func (c *checker) checkDeclarations(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < gate.Declarations {
+		return nil
+	}
+	return database.EachNamedDoc(ctx, v, "declarations", func(key model.Key, d *model.Declaration) error {
+		if d.Key() != key {
+			return fmt.Errorf("declaration %.40q does not match its key", key)
+		}
 		return nil
 	})
 }

@@ -48,6 +48,8 @@ const (
 const (
 	// KeptKeys lets a finished job keep its locks and its ordering key until its descendants have finished.
 	KeptKeys = 3
+	// Declarations adds the table declarations, and the options that jobs and templates take from it.
+	Declarations = 3
 	// EnrollmentKeys adds KeyID to the commands that approve, revoke and delete an enrollment.
 	EnrollmentKeys = 3
 	// ErrorFilter adds the term error to the filter of a bulk operation.

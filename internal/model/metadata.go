@@ -26,9 +26,9 @@ func (s *Spec) ApplicationMetadata() job.Labels {
 }
 
 // HasSameMetadata reports whether s and other have the same application metadata. If not, one job cannot
-// stand in for the other, because the metadata may name a tenant.
+// stand in for the other, because the metadata may name a tenant. Metadata that only the task has set names none.
 func (s *Spec) HasSameMetadata(other *Spec) bool {
-	return slices.Equal(s.ApplicationMetadata(), other.ApplicationMetadata())
+	return slices.Equal(s.ApplicationMetadata(), other.ApplicationMetadata()) || s.sharesTaskOptions(other, OptionMetadata)
 }
 
 func isApplicationLabel(l job.Label) bool { return l.Key != ImportedFrom && l.Key != callStyleKey }

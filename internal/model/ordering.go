@@ -25,6 +25,9 @@ func (t *Template) SaveOrderingKey(key, expression string) {
 	t.OrderingKeyFrom = expression
 }
 
+// ValidateOrdering returns the errors of a spec's ordering key, including the options that it conflicts with.
+func ValidateOrdering(s *Spec) []job.FieldError { return validateOrdering(s) }
+
 // validateOrdering rejects the options that could reorder a key's jobs or make them wait for each other.
 func validateOrdering(s *Spec) (errs fieldErrors) {
 	if !s.IsOrdered() {

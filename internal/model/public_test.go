@@ -19,7 +19,8 @@ import (
 
 // fillRandomly fills v with random values. At every level, it leaves a value zero with probability pZero.
 func fillRandomly(v reflect.Value, random *rand.Rand, pZero float64) {
-	if random.Float64() < pZero {
+	isRecursive := v.Type() == reflect.TypeFor[*TaskShare]() // it contains a Template, and is not public
+	if isRecursive || random.Float64() < pZero {
 		return
 	}
 	if v.Type() == reflect.TypeFor[job.JSON]() {

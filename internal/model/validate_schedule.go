@@ -72,8 +72,11 @@ func validateScheduleTemplate(t *Template) []job.FieldError {
 	return errs
 }
 
-// ScheduleSpecsEqual reports whether two schedule definitions are equal.
+// ScheduleSpecsEqual reports whether two schedule definitions are equal. The options that they take from their
+// task are not part of the definitions.
 func ScheduleSpecsEqual(a *ScheduleSpec, b *ScheduleSpec) bool {
+	b = new(*b)
+	b.Template.Task = a.Template.Task
 	encodedA, errA := a.MarshalMsg(nil)
 	encodedB, errB := b.MarshalMsg(nil)
 	// Comparing the encodings is safe. Definitions contain no maps, whose order could vary, so

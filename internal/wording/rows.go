@@ -2,6 +2,7 @@ package wording
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -10,7 +11,7 @@ import (
 // Rows are immutable and shared. Each function in this file returns its argument if that is nil or
 // holds no fact, which is the common case, and otherwise a copy.
 
-// Job words a job's errors and cancellation reason. It avoids the indirect calls of wordField, because every
+// Job words a job's errors, warning and cancellation reason. It avoids the indirect calls of wordField, because every
 // subscriber of the feed calls it for every event.
 func Job(row *model.Job) *model.Job {
 	if row == nil {
@@ -26,10 +27,32 @@ func Job(row *model.Job) *model.Job {
 		row.Error = cause
 		row.Steps = progress
 	}
+	if row.Spec != nil && row.IgnoredOptions != 0 {
+		row = withIgnoredOptions(row)
+	}
 	if row.FailureOf != nil {
 		row = wordField(row, failedJob, func(r *model.Job) **job.FailedJob { return &r.FailureOf })
 	}
 	return wordList(row, attempt, func(r *model.Job) *[]job.Attempt { return &r.Attempts })
+}
+
+// withIgnoredOptions adds to a job's warning which of its task's options the job lacks.
+func withIgnoredOptions(row *model.Job) *model.Job {
+	warning := IgnoredOptions(row.IgnoredOptions)
+	if strings.HasSuffix(row.Warning, warning) { // the row has been worded before
+		return row
+	}
+	if row.Warning != "" {
+		warning = row.Warning + "; " + warning
+	}
+	row = new(*row)
+	row.Warning = warning
+	return row
+}
+
+// IgnoredOptions returns the warning of a job that lacks some of its task's options.
+func IgnoredOptions(options model.OptionSet) string {
+	return "the task declares " + strings.Join(options.Names(), " and ") + ", which could not be applied to this job"
 }
 
 func failedJob(row *job.FailedJob) *job.FailedJob {

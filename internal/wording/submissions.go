@@ -57,6 +57,10 @@ var submissionsCatalog = map[*fact.Code]message{
 		text: "idempotency key {key|quote} belongs to job {job}, which is not in the batch",
 		hint: "use a new key for a new job",
 	},
+	fact.RemovableOptionDeclared: {
+		text: "{cause} (the task {type} declares {option})",
+		hint: `to submit the job without that option, add "without": ["{option}"]`,
+	},
 	fact.MetadataDiffers: {
 		text: "the job has the same deduplication key as another job, but different metadata",
 		hint: "to keep both jobs, as for two tenants, list metadata in unique.by beside payload or your other fields, or use different keys; to merge them, move the changing value to correlation_id",

@@ -22,6 +22,8 @@ type Definition struct {
 	RunAs string
 	// UsesOrdering is true if a step or the defaults have an ordering option, which cluster version 1 lacks.
 	UsesOrdering bool
+	// UsesWithout is the same for the option "without", which cluster version 2 lacks.
+	UsesWithout bool
 
 	inputSchema            *compiledSchema
 	outputTemplate         *template

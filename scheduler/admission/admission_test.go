@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -191,3 +192,7 @@ func TestKeysOfCollectedJobComeFromFirstPayload(t *testing.T) {
 		}
 	}
 }
+
+func (fixedTypeStore) Declaration(model.Key) *model.Declaration { return nil }
+func (fixedTypeStore) Identity(string) *model.Identity          { return nil }
+func (fixedTypeStore) SchemaVersion() int                       { return gate.OrderingKeys }

@@ -2,19 +2,14 @@ package admission
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/wire"
 )
-
-// DecodeFunc decodes a job submission in JSON.
-type DecodeFunc func(raw []byte) (*model.Template, []job.FieldError)
 
 // Declaration holds the options that an agent's task declares for a job.
 type Declaration struct {
@@ -23,23 +18,29 @@ type Declaration struct {
 	Decode  DecodeFunc
 	// Agent is the agent's identity, and Creator the identity that is responsible for the job.
 	Agent, Creator access.Principal
+	// ByPattern is set if the agent handles the job's type through a pattern, which cannot have a declaration.
+	ByPattern bool
 }
 
 // AdmitDeclared returns the spec that j has after it takes the declared value of each option that is unset.
 // The spec has no payload.
-func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (*model.Spec, *Rejection) {
+//
+// If the job was accepted before its task's declaration and has missed its ordering key, missedOrder describes
+// what a retry will do. The job must then fail with the new spec.
+func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (_ *model.Spec, missedOrder string, _ *Rejection) {
 	unset := j.OpenOptions()
 	if typ := a.jobTypes.Type(model.KeyOf(j.Namespace, j.Type)); typ != nil && typ.Retention != nil {
 		unset &^= model.OptionRetention
 	}
-	declared, taken, fieldErrs := d.decodeUnset(j.Type, unset)
+	declared, found, fieldErrs := d.Decode.decodeOptions(j.Type, d.Options, unset)
 	if len(fieldErrs) > 0 {
-		return nil, newRejection(codeInvalidValue, fieldErrs)
+		return nil, "", newRejection(codeInvalidValue, fieldErrs)
 	}
 
+	taken := found &^ model.EarlyOptions
 	spec := specWithDeclared(j, declared, taken)
 	if rejection := a.authorizeDeclared(j, spec, taken, d); rejection != nil {
-		return nil, rejection
+		return nil, "", rejection
 	}
 	if taken.Fields()&model.FieldConcurrency != 0 {
 		spec.DisplacementScope = d.displacementScope(j.Namespace, spec)
@@ -49,6 +50,19 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (*model.Spec, *Rej
 		spec.Payload, _ = valueAtPointer(spec.Payload, "/0")
 	}
 	fieldErrs = a.computeLimitKeys(spec, declared.FairnessKeyFrom)
+	if found&model.OptionOrdering != 0 && !d.ByPattern {
+		switch rejection := a.declaredOrderingKey(spec, declared); {
+		case rejection == nil:
+			taken |= model.OptionOrdering
+			missedOrder = "retry the job to run it with the key " + strconv.Quote(spec.OrderingKey)
+		case !isStoredWork(j):
+			missedOrder = "a retry runs the job without that key, because " + rejection.Error()
+		}
+	}
+	if a.jobTypes.SchemaVersion() >= gate.Declarations {
+		spec.FromTask |= taken
+		spec.IgnoredOptions |= found &^ taken
+	}
 	spec.Payload = nil
 	spec.PayloadBytes = nil
 
@@ -61,34 +75,28 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (*model.Spec, *Rej
 	probe.DependsOn = nil
 	fieldErrs = slices.Concat(fieldErrs, model.ValidateSpec(&probe), a.validateSelector(declared.Requires))
 	if len(fieldErrs) > 0 {
-		return nil, newRejection(codeInvalidValue, fieldErrs)
+		return nil, "", newRejection(codeInvalidValue, fieldErrs)
 	}
-	return spec, nil
+	return spec, missedOrder, nil
 }
 
-// decodeUnset decodes those of the declared options that are in unset, and returns which they are.
-func (d Declaration) decodeUnset(jobType string, unset model.OptionSet) (*model.Template, model.OptionSet, []job.FieldError) {
-	var members map[string]json.RawMessage
-	if len(d.Options) > wire.MaxOptionsBytes || json.Unmarshal(d.Options, &members) != nil || members == nil {
-		return nil, 0, fieldError("/options", fmt.Sprintf("must be a JSON object of at most %d bytes", wire.MaxOptionsBytes))
-	}
+// isStoredWork reports whether a stored definition has created j, rather than a client.
+func isStoredWork(j *model.Job) bool {
+	return j.Schedule != "" || j.RunStep != nil || j.CallbackOf != 0 || j.FailureOf != nil
+}
 
-	var taken model.OptionSet
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		switch bit := model.OptionSet(wire.OptionBits[name]); {
-		case bit == 0:
-			return nil, 0, fieldError("/"+name, "is not an option that an agent can supply")
-		case bit&unset == 0, string(members[name]) == "null":
-			delete(members, name)
-		default:
-			taken |= bit
-		}
+// declaredOrderingKey gives an early job's spec the ordering key that its task declares. It returns the reason if
+// the job cannot have that key, and then leaves the spec unchanged.
+func (a *Admitter) declaredOrderingKey(spec *model.Spec, declared *model.Template) *Rejection {
+	ordered := *spec
+	ordered.KeyExpressions = slices.Clip(spec.KeyExpressions)
+	ordered.OrderingKey = declared.OrderingKey
+	ordered.OrderingKeyFrom = declared.OrderingKeyFrom
+	if fieldErrs := slices.Concat(a.computeLimitKeys(&ordered, ""), model.ValidateOrdering(&ordered)); len(fieldErrs) > 0 {
+		return newRejection(codeInvalidValue, fieldErrs)
 	}
-
-	members["type"], _ = json.Marshal(jobType) // encoding a string cannot fail
-	submission, _ := json.Marshal(members)     // nor can encoding values that were just decoded
-	declared, fieldErrs := d.Decode(submission)
-	return declared, taken, fieldErrs
+	*spec = ordered
+	return nil
 }
 
 // specWithDeclared returns a copy of j's spec with the options in taken. It evaluates no key expressions.
@@ -113,20 +121,10 @@ func specWithDeclared(j *model.Job, declared *model.Template, taken model.Option
 // authorizeDeclared checks the options that lead to other queues, job types or secrets. The job's creator needs
 // the permissions to submit them, and the agent's own roles must cover them too.
 func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model.OptionSet, d Declaration) *Rejection {
-	refuse := func(option string, err *job.Error) *Rejection {
-		return newRejection(err.Code, fieldError("/"+option, "is not allowed: "+err.Message))
-	}
-	checkCovered := func(s *model.Spec) *job.Error {
-		if d.Agent.CheckJob(j.Namespace, &model.Spec{Type: s.Type, Queue: s.Queue}) == nil {
-			return nil
-		}
-		return d.Agent.Check(access.ConnectAgent, access.JobTarget(j.Namespace, s))
-	}
-
 	target := access.JobTarget(j.Namespace, spec)
 	if spec.Queue != j.Queue {
-		if err := cmp.Or(checkCovered(spec), d.Creator.CheckJob(j.Namespace, spec)); err != nil {
-			return refuse("queue", err)
+		if err := cmp.Or(checkCovered(d.Agent, j.Namespace, spec), d.Creator.CheckJob(j.Namespace, spec)); err != nil {
+			return notAllowed("queue", err)
 		}
 	}
 	if taken&model.OptionSecrets != 0 {
@@ -139,11 +137,9 @@ func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model
 	if spec.OnFailure == "" || spec.OnFailure == j.OnFailure && spec.Queue == j.Queue {
 		return nil
 	}
-	handler := model.Spec{Type: spec.OnFailure, Queue: spec.Queue}
-	model.ApplyDefaults(a.typeDefaults(j.Namespace, handler.Type), &handler, model.FieldQueue)
-	err := cmp.Or(checkCovered(&handler), d.Creator.CheckFailureHandler(j.Namespace, spec, a.typeDefaults))
+	err := cmp.Or(checkCovered(d.Agent, j.Namespace, a.failureHandlerOf(j.Namespace, spec)), d.Creator.CheckFailureHandler(j.Namespace, spec, a.typeDefaults))
 	if err != nil {
-		return refuse("on_failure", err)
+		return notAllowed("on_failure", err)
 	}
 	return nil
 }
@@ -156,5 +152,5 @@ func (d Declaration) displacementScope(namespace string, spec *model.Spec) strin
 	if d.Agent.DisplacementScope(namespace, spec, nil) == "" {
 		return scope
 	}
-	return scope + " " + model.QueueAndType(spec.Queue, spec.Type) // no identity has a space in its name
+	return model.NarrowDisplacementScope(scope, spec)
 }

@@ -1,7 +1,7 @@
 // Package admission is the single path by which new and edited jobs enter the cluster.
 //
-// [Admitter.AdmitJob] applies the defaults of the job's type, checks permissions, computes limit keys and the
-// uniqueness digest, validates the result and checks the payload against the type's schema.
+// [Admitter.AdmitJob] applies the defaults of the job's type and the options of its task, checks permissions,
+// computes limit keys and the uniqueness digest, validates the result and checks the payload against the type's schema.
 // Templates, edits and calls go through the same function.
 //
 // Admission evaluates schemas, expressions and selectors that users wrote. It runs in request
@@ -10,7 +10,9 @@
 // again.
 //
 // admission.go has the entry points, edit.go handles edits, schema.go validates payloads, keys.go
-// computes limit keys and unique.go computes the uniqueness digest.
+// computes limit keys and unique.go computes the uniqueness digest. task_options.go applies a task's
+// declaration, with the exceptions in routes.go. declaration.go checks what agents declare, and declared.go
+// admits a job that an agent has handed back.
 //
 // Load shedding is implemented separately, in package cluster.
 package admission

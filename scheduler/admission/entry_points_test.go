@@ -47,6 +47,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"runs.buildTransition":               "TestRejectedStepFailsAlone",
 	"admission.AdmitFailureHandler":      "TestFailureHandlerRunsForEachKindOfFailure",
 
+	"census.Count":               "stores options that every job which takes them is admitted with",
 	"fsm.runSmokeTest":           "submits a fixed job to a throwaway copy of a backup",
 	"workflowapi.saveWorkflow":   "builds a command only to check the cluster version",
 	"prerelease.ScheduleEdits":   "changes only the selector of a stored schedule",

@@ -23,13 +23,10 @@ func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.Crea
 	defaults := a.typeDefaults(j.Namespace, j.OnFailure)
 	template := model.FailureHandlerTemplate(j, defaults)
 
-	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
-	if rejection == nil {
+	if submit, rejection := a.admitFailureHandler(j, template, now); rejection == nil {
 		create.Spec = submit.Spec
 		create.Spec.InheritFairnessKey(j)
-		if defaults == nil || defaults.MaxAttempts == 0 { // the template's attempts are only a default
-			create.Spec.Unset |= model.OptionSet(model.FieldMaxAttempts)
-		}
+		model.ResolveRelativeTimes(&create.Spec, now, submit.Delay, submit.ExpiresIn)
 	} else {
 		// There is no admitted spec, so build one from the template. Apply the default queue of the handler's
 		// type, so that the failed job appears where the handler would have run, to those who may view that queue.
@@ -41,4 +38,33 @@ func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.Crea
 
 	create.Spec.CreatedBy = j.CreatedBy
 	return create
+}
+
+func (a *Admitter) admitFailureHandler(failed *model.Job, template *model.Template, now job.Time) (*command.Submit, *Rejection) {
+	const attempts = model.FieldMaxAttempts
+	a = a.For(FailureHandler)
+	typ := a.jobTypeOrEmpty(failed.Namespace, template)
+
+	// The template's attempts are only a default, which the task can replace.
+	open := *template
+	open.OmittedFields |= attempts
+	current := a.withCurrentTask(failed.Namespace, typ, &open)
+	current.OmittedFields = template.OmittedFields
+	submit, rejection := a.admitWithTask(access.Local(), failed.Namespace, typ, &current, now)
+	if rejection != nil && rejection.suspects()&current.WithTask(typ.Defaults).FromTask != 0 {
+		// A rejected handler can never be retried. One that fails its hand-back can, after the task is corrected.
+		current.Task = nil
+		submit, rejection = a.admitWithTask(access.Local(), failed.Namespace, typ, &current, now)
+	}
+	if rejection != nil {
+		return nil, rejection
+	}
+
+	spec := &submit.Spec
+	spec.Unset |= model.UnsetOptions(&open, typ.Defaults) & model.OptionSet(attempts) &^ spec.FromTask
+	if spec.FromTask&model.OptionConcurrency != 0 { // the handler may displace only what its creator may
+		scope := access.Resolve(a.jobTypes, failed.CreatedBy).DisplacementScope(failed.Namespace, spec, typ.Defaults)
+		spec.DisplacementScope = current.ScopeOfJob(scope, spec)
+	}
+	return submit, nil
 }

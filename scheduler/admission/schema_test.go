@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -36,3 +37,7 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 type emptyTypeStore struct{}
 
 func (emptyTypeStore) Type(model.Key) *model.Type { return nil }
+
+func (emptyTypeStore) Declaration(model.Key) *model.Declaration { return nil }
+func (emptyTypeStore) Identity(string) *model.Identity          { return nil }
+func (emptyTypeStore) SchemaVersion() int                       { return gate.OrderingKeys }

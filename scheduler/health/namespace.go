@@ -39,6 +39,8 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
 	{[]string{api.ConditionJobsDeadlocked, api.ConditionLockStalled}, (*Checker).checkLockCycles},
 	{[]string{api.ConditionHandlerNotReady}, (*Checker).checkHandlers},
+	{[]string{api.ConditionDeclarationsDiffer, api.ConditionDeclarationInvalid}, (*Checker).checkDeclarations},
+	{[]string{api.ConditionScheduleIgnoresOption}, (*Checker).checkIgnoredOptions},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{
 		[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused},

@@ -67,6 +67,8 @@ type NodeStatus struct {
 	Handlers map[string][]api.HandlerStatus `json:"handlers,omitempty"`
 	// ContestedAgentIDs holds when a second process started to wait for each agent's ID. Only the leader sets it.
 	ContestedAgentIDs map[model.Key]job.Time `json:"contested_agent_ids,omitempty"`
+	// DeclarationProblems lists the tasks whose agents disagree or declare invalid options. Only the leader sets it.
+	DeclarationProblems []model.DeclarationProblem `json:"declaration_problems,omitempty"`
 	// LockCycles lists the jobs that wait for each other's locks. Only the leader sets it.
 	LockCycles []model.LockCycle `json:"lock_cycles,omitempty"`
 	// ContendedLocks lists the locks that jobs wait for while their holders are between attempts. Only the leader sets it.

@@ -65,6 +65,10 @@ func Page(c *api.Condition) string {
 		return "/#/"
 	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady:
 		return listPage(c, "agents", "")
+	case api.ConditionDeclarationsDiffer, api.ConditionDeclarationInvalid:
+		return listPage(c, "agents", "")
+	case api.ConditionScheduleIgnoresOption:
+		return itemPage(c, "schedules", c.Schedule)
 	case api.ConditionDeliveryFailing:
 		return listPage(c, "alerts", "")
 	case api.ConditionDefinitionUnsafe:

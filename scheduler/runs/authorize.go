@@ -90,7 +90,7 @@ func (d *DefinitionCache) checkWorkflowIdentity(
 		var err *job.Error
 		if effect.Kind != workflow.SubmitsJob {
 			err = cmp.Or(checkEffect(identity, namespace, effect), identity.CheckSecrets(target, d.secretsOf(namespace, effect)))
-		} else if _, rejection := admitter.WithoutBuiltinPayloads().AdmitJob(identity, namespace, effect.Job, 0); rejection != nil {
+		} else if _, rejection := admitter.For(admission.Step).WithoutBuiltinPayloads().AdmitJob(identity, namespace, effect.Job, 0); rejection != nil {
 			err = rejection.Denied // other problems may be fixed by the time the step starts
 		}
 		if err != nil {

@@ -154,20 +154,22 @@ func (t *leaderTerm) admitStepJob(
 	if !ok {
 		return nil, new(job.RunError) // never reported, because the transition is discarded
 	}
+	route := admission.Step
 	if owner != nil {
+		route = admission.AwaitedStep
 		stepJob.Template = new(*stepJob.Template)
 		stepJob.Template.Metadata = model.MergeLabels(owner.ApplicationMetadata(), stepJob.Template.Metadata)
 	}
 
 	if env.isInline() {
-		submit = t.Admitter.AdmitSimpleJob(identity, run.Namespace, stepJob.Template, env.now)
+		submit = t.Admitter.For(route).AdmitSimpleJob(identity, run.Namespace, stepJob.Template, env.now)
 		if submit == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: run.Namespace, Command: submit}) != nil {
 			env.obstacle = leftToShard
 			return nil, new(job.RunError) // never reported, because the obstacle discards the transition
 		}
 	} else {
 		var rejection *admission.Rejection
-		submit, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).
+		submit, rejection = t.Admitter.For(route).WithoutBuiltinPayloads().WithBudget(work).
 			AdmitJob(identity, run.Namespace, stepJob.Template, env.now)
 		if rejection != nil {
 			if rejection.Denied != nil {

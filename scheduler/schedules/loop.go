@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -274,7 +275,8 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 		admitted.rejectReason = denied.Message
 	case row.Workflow == "":
 		template := row.Template
-		if rejection := t.admitter.WithoutBuiltinPayloads().AdmitTemplate(identity, row.Namespace, &template, now); rejection != nil {
+		admitter := t.admitter.For(admission.Tick).WithoutBuiltinPayloads()
+		if rejection := admitter.AdmitTemplate(identity, row.Namespace, &template, now); rejection != nil {
 			admitted.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
 		admitted.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -67,7 +68,9 @@ func TestHandBackSetsOnlyUnsetOptions(t *testing.T) {
 		h.raw.want(http.MethodPut, "/v1/types/app.a", `{"defaults":{"priority":7}}`, http.StatusCreated, "")
 		first := h.dispatch(`{"type":"app.a","timeout":"1m","payload":{"user":"ada"}}`)
 		for name, bit := range wire.OptionBits {
-			equal(t, first.Unset&bit == 0, name == "priority" || name == "timeout")
+			isEarly := model.OptionNamed(name)&model.EarlyOptions != 0 // the agent's empty declaration came first
+			equal(t, model.OptionNamed(name), model.OptionSet(bit))
+			equal(t, first.Unset&bit == 0, name == "priority" || name == "timeout" || isEarly)
 		}
 
 		h.handBack(first, `{"priority":1,"timeout":"5s","max_attempts":1,"queue":"mail","on_failure":"app.b","retention":"2h",

@@ -27,15 +27,19 @@ type checkedScenario func(*scenarioRun)
 // checkedScenarios lists the scenarios by subject. A subject's scenarios run in order on one cluster.
 var checkedScenarios = map[string][]checkedScenario{
 	"child-retries": {retryChildOfWaitingParent, retryChildOfCompletedParent, retryChildOfFailedParent, retryParentAfterItsChild, retryChildrenInBulk},
-	"hand-backs":    {handBackOptions, handBackInvalidOption, handBackCancelledJob, handBackAfterLostAttempt, handBackDisplacingKey},
-	"jobs":          {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
-	"locks":         {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
-	"ordering":      {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
-	"pauses":        {keepLongerPause, drainDuringTimedCordon},
-	"pins":          {retryPinnedJobFromFirstStep},
-	"runs":          {signalOneWait, delayRetryOfCall, retryRejectedEvents},
-	"sagas":         {rollBackFailedSaga, rollBackCancelledSaga, resumeStoppedRollback, decideSaga, continueAfterRollback, keepKeysForChild},
-	"steps":         {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
+	"declarations": {
+		failEarlyJobWithoutOrderingKey, warnEarlyJobWithoutUnique, keepBacklogRunning, repeatRequestAcrossDeployment,
+		followDeclarationInSchedule, deleteDeclaration,
+	},
+	"hand-backs": {handBackOptions, handBackInvalidOption, handBackCancelledJob, handBackAfterLostAttempt, handBackDisplacingKey},
+	"jobs":       {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
+	"locks":      {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
+	"ordering":   {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
+	"pauses":     {keepLongerPause, drainDuringTimedCordon},
+	"pins":       {retryPinnedJobFromFirstStep},
+	"runs":       {signalOneWait, delayRetryOfCall, retryRejectedEvents},
+	"sagas":      {rollBackFailedSaga, rollBackCancelledSaga, resumeStoppedRollback, decideSaga, continueAfterRollback, keepKeysForChild},
+	"steps":      {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
 }
 
 func TestCheckedScenarios(t *testing.T) {

@@ -81,7 +81,7 @@ var otherFields = map[string]string{
 	"derived from the agent":                "AgentLost",
 	"binds only a child or saved progress":  "PinnedVersion",
 	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes InlineLogs FailureHandler",
-	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes OrderingKeyFrom JobAhead JobBehind Unset PayloadVersion",
+	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes OrderingKeyFrom JobAhead JobBehind Unset FromTask IgnoredOptions PayloadVersion",
 }
 
 func TestEveryStoredFieldIsClassified(t *testing.T) {

@@ -39,6 +39,8 @@ type Importer struct {
 	caller  string
 	ignored []string
 
+	typeHasTaskOptions map[string]bool
+
 	// batch holds the copies that have not been submitted yet, oldest first.
 	batch      []*jobCopy
 	batchBytes int
@@ -60,7 +62,7 @@ type jobCopy struct {
 // New returns an Importer for a client whose identity is caller. The ignored names are from [Differences].
 func New(c *client.Client, caller string, ignored []string) *Importer {
 	result := Result{Rejected: map[job.ID]string{}, NewIDs: map[job.ID]job.ID{}}
-	return &Importer{Result: result, client: c, caller: caller, ignored: ignored}
+	return &Importer{Result: result, client: c, caller: caller, ignored: ignored, typeHasTaskOptions: map[string]bool{}}
 }
 
 // Import imports jobs and records the outcomes. Pass them oldest first, so that a job follows its
@@ -146,6 +148,9 @@ func (im *Importer) add(ctx context.Context, j, live *job.Job) error {
 	}
 
 	submission, err := im.prepare(ctx, j)
+	if err == nil {
+		err = im.withoutTaskOptions(ctx, &submission)
+	}
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,7 @@ func (h *Harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(h.T, "limits", tables.Limits)
 	checkDirtyRowsRoundTrip(h.T, "rates", tables.RateLimitStates)
 	checkDirtyRowsRoundTrip(h.T, "types", tables.Types)
+	checkDirtyRowsRoundTrip(h.T, "declarations", tables.Declarations)
 	checkDirtyRowsRoundTrip(h.T, "settings", tables.Settings)
 	checkDirtyRowsRoundTrip(h.T, "batches", tables.Batches.Table)
 	checkDirtyRowsRoundTrip(h.T, "operations", tables.Operations)

@@ -10,6 +10,7 @@ func (s *Set) CopyConfiguration(cfg Config) *Set {
 	copyRows(copied.Settings, s.Settings)
 	copyRows(copied.Identities, s.Identities)
 	copyRows(copied.Types, s.Types)
+	copyRows(copied.Declarations, s.Declarations)
 	copyRows(copied.Limits, s.Limits)
 	copyRows(copied.Schedules.TableOf, s.Schedules.TableOf)
 	copyRows(copied.Workflows, s.Workflows)

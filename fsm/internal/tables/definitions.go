@@ -44,6 +44,7 @@ func (s *Set) addResidentTables() {
 	s.Agents = rowcache.WithSortedIndex(namespaced[model.Agent](s, "agents"), model.Key.Compare)
 	s.Schedules = rowcache.WithSortedIndex(namespaced[model.Schedule](s, "schedules"), model.Key.Compare)
 	s.Types = namespaced[model.Type](s, "types")
+	s.Declarations = namespaced[model.Declaration](s, "declarations")
 	s.Limits = namespaced[model.Limit](s, "limits")
 	s.RateLimitStates = namespaced[record.RateLimiterRow](s, "rates")
 	s.StickyKeys = namespaced[record.StickyRow](s, "sticky")

@@ -38,6 +38,7 @@ type Set struct {
 	RolloutLocks            Named[record.LockRow] // by "LOCK/AGENT"
 	StickyKeys              Named[record.StickyRow]
 	Types                   Named[model.Type]
+	Declarations            Named[model.Declaration]
 	Settings                Named[model.SettingsRow]
 	Operations              Named[model.Operation]
 	TypeCounts              *TypeCountTable

@@ -2,6 +2,8 @@ package tables
 
 import (
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/gate"
 )
 
 // Spec describes a SQLite table. Its columns are comma-separated lists.
@@ -12,7 +14,7 @@ type Spec struct {
 }
 
 // addedInSchemaVersion lists the tables that the first schema does not have.
-var addedInSchemaVersion = map[string]int{}
+var addedInSchemaVersion = map[string]int{"declarations": gate.Declarations}
 
 // Specs returns the tables of a schema version that hold one document for each key.
 func Specs(version int) (specs []Spec) {

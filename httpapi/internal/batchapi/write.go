@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // callerAttemptParams documents the from_job and fence parameters. A running job sends these
@@ -215,7 +216,7 @@ func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw
 	template, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&template.Spec)
 	if err == nil {
-		err = h.SubmitHandler.AdmitTemplate(x.Principal, x.Namespace, &template, nil, p)
+		err = h.SubmitHandler.AdmitTemplate(admission.Callback, x.Principal, x.Namespace, &template, nil, p)
 		template.Traceparent = h.SubmitHandler.SampleJob(x, &template.Spec)
 	}
 	return &template, err

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // admitScheduleTarget validates the work that a schedule starts on each tick. If the schedule
@@ -29,11 +30,12 @@ func (h *Handler) admitScheduleTarget(
 	}
 	path := rest.FieldPath{ParentPointer: "/template"}
 	// The local principal has every permission, so only the validity of the template is checked.
-	return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &spec.Template, stored, path)
+	return nil, h.SubmitHandler.AdmitTemplate(admission.Tick, access.Local(), namespace, &spec.Template, stored, path)
 }
 
 // requireOnTarget checks the client's permission for the job or workflow that spec starts.
 func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, spec *model.ScheduleSpec) error {
+	spec = h.Admitter.WithCurrentTask(x.Namespace, spec)
 	target := h.ScheduleTarget(x.Namespace, spec)
 	err := x.Require(required, target)
 	queueInSpec := access.ScheduleTarget(x.Namespace, spec, nil).Queue // without the job type's defaults
@@ -96,6 +98,18 @@ func (h *Handler) newRunScheduleCommand(x *rest.Exchange, row *model.Schedule, r
 		RunSpec:      run,
 		TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template),
 	}, nil
+}
+
+// admitBackfill prepares a trigger for several ticks. Their jobs would be duplicates if they took unique from their task.
+func (h *Handler) admitBackfill(row *model.Schedule, trigger *command.TriggerSchedule) error {
+	if row.Workflow != "" {
+		return nil
+	}
+	template := row.Template
+	path := rest.FieldPath{ParentPointer: "/template"}
+	err := h.SubmitHandler.AdmitTemplate(admission.Backfill, access.Local(), row.Namespace, &template, &row.Template, path)
+	trigger.TemplateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
+	return err
 }
 
 // runSpecForSchedule returns the spec of the workflow run that a tick would start now.

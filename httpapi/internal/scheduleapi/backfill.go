@@ -72,6 +72,11 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	}
 	if !req.dryRun && len(times) > 0 {
 		trigger.BackfillTimes = times
+		if len(times) > 1 {
+			if err := h.admitBackfill(row, trigger); err != nil {
+				return nil, err
+			}
+		}
 		res, err := h.Propose(x, trigger)
 		if err != nil {
 			return nil, err

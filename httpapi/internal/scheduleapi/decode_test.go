@@ -129,7 +129,7 @@ func TestScheduleDocument(t *testing.T) {
 		for i := range r.NumField() {
 			switch name := r.Type().Field(i).Name; name {
 			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "CreatedBy", "DisplacementScope", "RestoresAgent", "InitialLease", "MinRetention", "Workflow", "Input",
-				"FormerAgent", "OrderingKeyFrom", "Unset", "PayloadVersion":
+				"FormerAgent", "OrderingKeyFrom", "Unset", "FromTask", "IgnoredOptions", "PayloadVersion":
 			default:
 				if r.Field(i).IsZero() {
 					t.Errorf("%T.%s is not set in the test schedule", v, name)

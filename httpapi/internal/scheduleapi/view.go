@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -118,22 +119,26 @@ func (h *Handler) scheduleWarnings(
 	warnings = append(warnings, h.agentWarnings(principal, schedule)...)
 	warnings = append(warnings, h.outdatedJobWarnings(schedule)...)
 
-	problems := h.templateProblems(schedule, now)
+	ignored, problems := h.templateProblems(schedule, now)
+	if ignored != 0 {
+		warnings = append(warnings, "the schedule's jobs run without "+strings.Join(ignored.Names(), " and ")+", which their task declares")
+	}
 	if len(problems) > 0 {
 		rejection = problems[0]
 	}
 	return append(warnings, problems...), rejection
 }
 
-// templateProblems returns the reasons why the job that the next tick creates would be rejected.
-func (h *Handler) templateProblems(schedule *model.Schedule, now job.Time) (problems []string) {
-	admitter := h.Admitter
+// templateProblems returns the reasons why the job that the next tick creates would be rejected, or else the
+// options of its task that it would lack.
+func (h *Handler) templateProblems(schedule *model.Schedule, now job.Time) (ignored model.OptionSet, problems []string) {
+	admitter := h.Admitter.For(admission.Tick)
 	if len(schedule.Template.Payload) > maxRecheckedPayloadBytes {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
-	_, invalid := admitter.AdmitJob(access.Local(), schedule.Namespace, &schedule.Template, now)
+	submit, invalid := admitter.AdmitJob(access.Local(), schedule.Namespace, &schedule.Template, now)
 	if invalid == nil {
-		return nil
+		return submit.Spec.IgnoredOptions, nil
 	}
 
 	prefix := "the schedule's job template is no longer valid: "
@@ -143,7 +148,7 @@ func (h *Handler) templateProblems(schedule *model.Schedule, now job.Time) (prob
 	for _, field := range invalid.Fields {
 		problems = append(problems, prefix+rest.FormatFieldError(field))
 	}
-	return problems
+	return 0, problems
 }
 
 // outdatedJobWarnings warns if ticks are blocked by a job that still waits for the agents that the

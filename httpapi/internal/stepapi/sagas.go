@@ -93,7 +93,7 @@ func (s *Session) admitCompensation(
 	template.Delay = 0
 	template.ExpiresIn = 0
 	dropStartConditions(&template.Spec)
-	submit, err := s.admitJob(principal, budget.New(ctx, admission.MaxRequestCost), parent, job.StepInvoke, &template)
+	submit, err := s.admitJob(principal, budget.New(ctx, admission.MaxRequestCost), parent, admission.Compensation, &template)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -103,7 +103,7 @@ func (s *Session) admitCompensation(
 
 	dropStartConditions(&submit.Spec) // again, for the defaults of the job's type
 	submit.Spec.Unset &^= model.OptionExpiry
-	return submit, s.compensationError(ctx, subject, checkAwaitable(&submit.Spec))
+	return submit, s.compensationError(ctx, subject, s.checkAwaitable(&submit.Spec))
 }
 
 func dropStartConditions(spec *model.Spec) {

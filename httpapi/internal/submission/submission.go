@@ -3,11 +3,13 @@ package submission
 import (
 	"crypto/sha256"
 	"strconv"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // Submission is a decoded job submission. Defaults have not been applied to it, and its relative
@@ -19,6 +21,7 @@ type Submission struct {
 	presentFieldMask uint64
 	// fairnessKeyFrom is an expression for the fairness key.
 	fairnessKeyFrom string
+	without         []string
 }
 
 // fieldsInheritedFromType returns the fields whose values should come from the job type's defaults.
@@ -85,7 +88,33 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	if s.presentFieldMask&expiresAtAndExpiresInMask == expiresAtAndExpiresInMask {
 		d.AddErrorf("invalid_value", rest.FieldAt(parent, "expires_in"), "cannot be combined with expires_at; specify only one of them")
 	}
+	if len(s.without) > 0 || s.presentFieldMask&(delayMask|orderingMask) != 0 {
+		s.normalizeWithout(&d, parent)
+	}
 	return d.Err()
+}
+
+// normalizeWithout validates the options that the job does not take from its task, and adds those that the
+// submission sets to an empty value.
+func (s *Submission) normalizeWithout(d *rest.Decoder, parent string) {
+	var off model.OptionSet
+	for _, name := range s.without {
+		option := model.OptionNamed(name) & model.RemovableOptions
+		if option == 0 {
+			d.AddErrorf("invalid_value", rest.FieldAt(parent, "without"),
+				"has %q; it can list only %s, so set any other option to the value that you want",
+				textutil.Excerpt(name), strings.Join(model.RemovableOptions.Names(), ", "))
+		}
+		off |= option
+	}
+
+	if s.presentFieldMask&delayMask != 0 && s.delay == 0 {
+		off |= model.OptionDelay
+	}
+	if s.presentFieldMask&orderingMask != 0 && !s.Spec.IsOrdered() {
+		off |= model.OptionOrdering
+	}
+	s.without = off.Names()
 }
 
 // repeatsDefaultRetry reports whether the submission has a retry policy that decoded to the zero value.
@@ -115,6 +144,7 @@ func (s *Submission) Template() model.Template {
 		Delay:           s.delay,
 		ExpiresIn:       s.expiresIn,
 		FairnessKeyFrom: s.fairnessKeyFrom,
+		Without:         s.without,
 		OmittedFields:   s.fieldsInheritedFromType(),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -118,7 +119,7 @@ func TestSubmissionFields(t *testing.T) {
 	t.Parallel()
 	values := map[reflect.Type]string{
 		reflect.TypeFor[string](): `"x"`, reflect.TypeFor[int](): `1`, reflect.TypeFor[job.Duration](): `"1h"`, reflect.TypeFor[job.Time](): `"2100-01-01T00:00:00Z"`, reflect.TypeFor[job.JSON](): `{}`,
-		reflect.TypeFor[[]byte](): `"AA=="`, reflect.TypeFor[[]string](): `["x"]`, reflect.TypeFor[job.Labels](): `{"k":"v"}`, reflect.TypeFor[job.Retry](): `{"initial":"1s"}`, reflect.TypeFor[job.ID](): `1`,
+		reflect.TypeFor[[]byte](): `"AA=="`, reflect.TypeFor[[]string](): `["delay"]`, reflect.TypeFor[job.Labels](): `{"k":"v"}`, reflect.TypeFor[job.Retry](): `{"initial":"1s"}`, reflect.TypeFor[job.ID](): `1`,
 		reflect.TypeFor[*model.Unique](): `true`, reflect.TypeFor[*job.Debounce](): `{"wait":"1s"}`, reflect.TypeFor[*job.Collect](): `{"wait":"1s"}`, reflect.TypeFor[*job.DependsOn](): `[1]`,
 		reflect.TypeFor[[]job.Concurrency](): `[{"key":"k"}]`, reflect.TypeFor[[]job.Rate](): `[{"key":"k"}]`,
 	}
@@ -147,3 +148,7 @@ func TestSubmissionFields(t *testing.T) {
 		}
 	}
 }
+
+func (noTypes) Declaration(model.Key) *model.Declaration { return nil }
+func (noTypes) Identity(string) *model.Identity          { return nil }
+func (noTypes) SchemaVersion() int                       { return gate.OrderingKeys }

@@ -69,10 +69,11 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 	}
 
 	run := &api.SubmissionDryRun{
-		Outcome:     "deduplicate",
-		Reasons:     []api.Reason{},
-		Suggestions: []job.Advice{},
-		Job:         result.ExistingJob,
+		Outcome:          "deduplicate",
+		Reasons:          []api.Reason{},
+		Suggestions:      []job.Advice{},
+		Job:              result.ExistingJob,
+		InheritedOptions: h.inheritedOptions(x.Namespace, sub, submit.Spec.FromTask),
 	}
 	if result.Job != nil {
 		h.explainPredictedJob(x.Context(), x.Principal, run, result.Job, now)
@@ -85,6 +86,17 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 	run.Suggestions = append(run.Suggestions,
 		job.Advisef("%s explains the state of the existing job", job.ActionExplainJob.On(result.ExistingJob)))
 	return run, nil
+}
+
+// inheritedOptions lists the options that a submission takes from its type and, as far as fromTask names them, its task.
+func (h *Handler) inheritedOptions(namespace string, sub *submission.Submission, fromTask model.OptionSet) []api.EffectiveOption {
+	template := sub.Template()
+	defaults := h.Machine.TypeDefaults(namespace, template.Type)
+	var declared *model.TaskOptions
+	if d := h.Machine.Declaration(template.DeclarationKey(namespace, defaults)); d != nil {
+		declared = d.Options
+	}
+	return submission.EffectiveOptions(defaults, model.OptionsFromType(&template, defaults), declared, fromTask)
 }
 
 // describeDryRunDeduplication describes how a submission would be merged into the existing job with the

@@ -1,6 +1,7 @@
 package typeapi
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/orrery-io/orrery/api"
@@ -47,6 +48,7 @@ func (h *Handler) Resource() rest.Resource {
 				OperationID: "getType",
 				Permission:  access.View,
 				Summary:     "Get a job type",
+				Description: "A type without a definition exists too, with revision 0, if agents have declared options for its task.",
 				Cacheable:   true,
 				Returns:     "The job type. The ETag starts with its revision.",
 				CurlExample: `$ORRERY/v1/types/email.send`,
@@ -72,7 +74,8 @@ func (h *Handler) Resource() rest.Resource {
 				OperationID: "deleteType",
 				Permission:  access.Operate,
 				Summary:     "Delete a job type",
-				Description: "Deletes the definition. Existing jobs are not deleted, and you can still submit jobs of this type. " +
+				Description: "Deletes the definition. If there is none, deletes the options of the type's task until a connected agent declares them again. " +
+					"Existing jobs are not deleted, and you can still submit jobs of this type. " +
 					"The request fails while the type is paused, or its retention policy applies to a job.",
 				Revision:    h.revision,
 				Returns:     "The job type was deleted.",
@@ -135,12 +138,23 @@ func (h *Handler) listTypes(x *rest.Exchange) (*api.JobTypeList, error) {
 
 func (h *Handler) getType(x *rest.Exchange) (*api.JobType, error) {
 	row := h.Machine.Type(x.Key())
-	if row == nil {
+	declarations := h.declarationsOf(x.Namespace, x.Name)
+	if row == nil && len(declarations) == 0 {
 		return nil, fsm.ErrNoType(x.Name)
 	}
+	if row == nil {
+		row = &model.Type{Namespace: x.Namespace, Name: x.Name}
+		for _, d := range declarations {
+			row.CreatedAt = min(cmp.Or(row.CreatedAt, d.DeclaredAt), d.DeclaredAt)
+			row.UpdatedAt = max(row.UpdatedAt, d.DeclaredAt)
+		}
+	}
+
 	h.ReportAppliedIndex(x)
 	x.SetETagRevision(row.Rev)
-	return h.typeView(row), nil
+	view := h.typeView(row)
+	view.EffectiveOptions = effectiveOptions(row, declarations)
+	return view, nil
 }
 
 func (h *Handler) putType(x *rest.Exchange, body rest.Body[api.JobTypeDefinition]) (*api.JobType, error) {

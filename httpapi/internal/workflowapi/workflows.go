@@ -322,6 +322,11 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 			return nil, err
 		}
 	}
+	if def.UsesWithout {
+		if err := h.CheckCommandSupported(x.Context(), new(command.SetDeclarations)); err != nil {
+			return nil, err
+		}
+	}
 
 	runAs, rejection := h.authorizeDefinition(x, def)
 	set := command.SetWorkflow{

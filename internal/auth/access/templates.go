@@ -8,6 +8,7 @@ import (
 // CheckTemplate returns an error unless the principal may submit the job that t creates.
 func (p Principal) CheckTemplate(namespace string, t *model.Template, defaultsOf DefaultsFunc) *job.Error {
 	defaults := defaultsOf(namespace, t.Type)
+	t = t.WithTask(defaults)
 	spec := model.TemplateSpecWithDefaults(t, nil)
 	model.ApplyDefaults(defaults, &spec, t.OmittedFields) // also keeps the limits whose keys t has not computed yet
 
@@ -32,6 +33,6 @@ func ScheduleTarget(namespace string, s *model.ScheduleSpec, d *job.Defaults) Ta
 	if s.Workflow != "" {
 		return Target{Namespace: namespace, Workflow: s.Workflow}
 	}
-	spec := model.TemplateSpecWithDefaults(&s.Template, d)
+	spec := model.TemplateSpecWithDefaults(s.Template.WithTask(d), d)
 	return JobTarget(namespace, &spec)
 }

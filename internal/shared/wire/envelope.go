@@ -16,6 +16,9 @@ type Envelope struct {
 	// session. It is set again whenever the node reannounces the session to a leader. The Hello
 	// lists the attempts that the agent holds at that time.
 	OpenSessionHello *Hello `msg:"u,omitempty"`
+	// DeclarationsDigest identifies the hello's declarations, if it has any. The hello omits them if the node has
+	// sent the same ones to this leader within DeclarationsResendInterval.
+	DeclarationsDigest string `msg:"dd,omitempty"`
 	// Address is the IP address from which the agent connected. It is set with OpenSessionHello.
 	Address string `msg:"ad,omitempty"`
 	// The meaning of Reannounced depends on which other field is set:

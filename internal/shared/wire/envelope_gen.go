@@ -10,8 +10,8 @@ import (
 func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Identity == "" {
 		zb0001Len--
@@ -21,29 +21,33 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Address == "" {
+	if z.DeclarationsDigest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Reannounced == false {
+	if z.Address == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Resumption == nil {
+	if z.Reannounced == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.UnackedDispatches == nil {
+	if z.Resumption == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.CloseSessionError == nil {
+	if z.UnackedDispatches == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Messages == nil {
+	if z.CloseSessionError == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.Messages == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -78,16 +82,21 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "dd"
+			o = append(o, 0xa2, 0x64, 0x64)
+			o = msgp.AppendString(o, z.DeclarationsDigest)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "ad"
 			o = append(o, 0xa2, 0x61, 0x64)
 			o = msgp.AppendString(o, z.Address)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendBool(o, z.Reannounced)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			if z.Resumption == nil {
@@ -100,7 +109,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedDispatches)))
@@ -112,7 +121,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			if z.CloseSessionError == nil {
@@ -125,7 +134,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Messages)))
@@ -199,6 +208,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "OpenSessionHello")
 					return
 				}
+			}
+		case "dd":
+			z.DeclarationsDigest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DeclarationsDigest")
+				return
 			}
 		case "ad":
 			z.Address, bts, err = msgp.ReadStringBytes(bts)
@@ -304,7 +319,7 @@ func (z *Envelope) Msgsize() (s int) {
 	} else {
 		s += z.OpenSessionHello.Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Address) + 2 + msgp.BoolSize + 2
+	s += 3 + msgp.StringPrefixSize + len(z.DeclarationsDigest) + 3 + msgp.StringPrefixSize + len(z.Address) + 2 + msgp.BoolSize + 2
 	if z.Resumption == nil {
 		s += msgp.NilSize
 	} else {

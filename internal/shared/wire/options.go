@@ -1,10 +1,18 @@
 package wire
 
-// MaxOptionsBytes limits Reject.Options.
+import "time"
+
+// MaxOptionsBytes limits Reject.Options, and the options of each task in Hello.Declarations.
 const MaxOptionsBytes = 16 << 10
 
+// MaxDeclarationsBytes limits Hello.Declarations.
+const MaxDeclarationsBytes = 1 << 20
+
+// DeclarationsResendInterval is how long a node relies on the leader to keep the declarations that it has sent.
+const DeclarationsResendInterval = 2 * time.Second
+
 // OptionBits maps the JSON name of each option that an agent can supply in Reject.Options to its bit in
-// Dispatch.Unset. Do not modify it.
+// Dispatch.Unset. A declaration can have these options, and "delay". Do not modify it.
 var OptionBits = map[string]uint32{
 	"queue":             1,
 	"priority":          2,
@@ -24,4 +32,9 @@ var OptionBits = map[string]uint32{
 	"secrets":           16384,
 	"metadata":          32768,
 	"expires_in":        65536,
+	"ordering_key":      131072,
+	"ordering_key_from": 131072,
+	"unique":            262144,
+	"debounce":          524288,
+	"collect":           1048576,
 }

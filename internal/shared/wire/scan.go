@@ -11,7 +11,7 @@ import (
 
 // userFields names the fields that hold user JSON. The limits do not apply to their values, because
 // Unmarshal copies them without decoding them.
-var userFields = []string{`"payload"`, `"result"`, `"data"`, `"desired"`, `"difference"`, `"reported"`, `"jobs"`}
+var userFields = []string{`"payload"`, `"result"`, `"data"`, `"desired"`, `"difference"`, `"reported"`, `"jobs"`, `"declarations"`}
 
 // messageDepth is the nesting depth of a message in a frame.
 const messageDepth = 2

@@ -291,6 +291,7 @@ func (a *Agent) buildHello() *wire.Hello {
 		Group:           a.cfg.Group,
 		Labels:          a.cfg.Labels,
 		Capabilities:    a.capabilities,
+		Declarations:    a.declarations,
 		Queues:          a.cfg.Queues,
 		Slots:           a.cfg.Slots,
 		AgentVersion:    a.cfg.Version,

@@ -13,8 +13,8 @@ import (
 //	SendEmail.Enqueue(ctx, c, email, func(s *api.Submission) { s.FairnessKey = tenant })
 //
 // Except for Tags and Metadata, slices and pointers are shared with the definition, so replace them
-// instead of modifying their contents. Clearing a field that the task sets is an error, because the agent
-// would set it again.
+// instead of modifying their contents. You can clear the task's Unique, Debounce, Collect, Delay or ordering
+// key. Clearing any other field that the task sets is an error, because the cluster would set it again.
 type Option func(*api.Submission)
 
 // Delay runs the job no earlier than d from now. If d is not positive, the job can run immediately.

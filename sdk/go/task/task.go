@@ -123,7 +123,7 @@ func (d Definition[In, Out]) Submission(payload In, options ...Option) api.Submi
 	}
 
 	if len(options) > 0 {
-		if name := declared.Removed((*api.Submission)(&d), &submission); name != "" {
+		if name := declared.KeepRemovals((*api.Submission)(&d), &submission); name != "" {
 			submission.Payload = invalidPayload{fmt.Errorf("a job cannot remove the option %s, which the task %s declares; pass another value", name, d.Type)}
 		}
 	}

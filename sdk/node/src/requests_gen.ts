@@ -481,6 +481,8 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: true | components["schemas"]["UniquePolicy"];
+            /** @description The options that the job does not take from its task: unique, debounce, collect, orderingKey or delay. The defaults of the job's type still apply. */
+            without?: string[];
         };
         Submission: {
             /**
@@ -600,6 +602,8 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and payload. */
             unique?: true | components["schemas"]["UniquePolicy"];
+            /** @description The options that the job does not take from its task: unique, debounce, collect, orderingKey or delay. The defaults of the job's type still apply. */
+            without?: string[];
         };
         UniquePolicy: {
             /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, correlationId, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
@@ -824,7 +828,8 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "timeout": "duration",
         "traceparent": "json",
         "type": "json",
-        "unique": "UniquePolicy"
+        "unique": "UniquePolicy",
+        "without": "json"
     },
     "Submission": {
         "batch": "id",
@@ -860,7 +865,8 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "timeout": "duration",
         "traceparent": "json",
         "type": "json",
-        "unique": "UniquePolicy"
+        "unique": "UniquePolicy",
+        "without": "json"
     },
     "UniquePolicy": {
         "by": "json",

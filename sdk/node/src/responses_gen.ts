@@ -2852,6 +2852,8 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: components["schemas"]["UniquePolicy"];
+            /** @description The options that the job does not take from its task: unique, debounce, collect, orderingKey or delay. The defaults of the job's type still apply. */
+            without?: string[];
         };
         TenantStatus: {
             /**

@@ -254,6 +254,9 @@ class ScheduleTemplate(TypedDict, total=False):
     unique: UniquePolicy
     """Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not
     submit it."""
+    without: Sequence[str]
+    """The options that the job does not take from its task: unique, debounce, collect, ordering_key or
+    delay. The defaults of the job's type still apply."""
 
 
 class UniquePolicy(TypedDict, total=False):
@@ -410,6 +413,9 @@ class JobOptions(TypedDict, total=False):
     unique: bool | UniquePolicy | None
     """Prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and
     payload."""
+    without: Sequence[str] | None
+    """The options that the job does not take from its task: unique, debounce, collect, ordering_key or
+    delay. The defaults of the job's type still apply."""
 
 
 @dataclass(kw_only=True)
@@ -495,3 +501,6 @@ class SubmissionOptions:
     unique: bool | UniquePolicy | None = None
     """Prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and
     payload."""
+    without: Sequence[str] | None = None
+    """The options that the job does not take from its task: unique, debounce, collect, ordering_key or
+    delay. The defaults of the job's type still apply."""

@@ -34,11 +34,15 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 		j.State = job.Failed
 		j.Error = refusal
 		event, detail = job.JobFailed, refusal.Message
+	case c.Refusal.Kind != "":
+		// The job has missed its place in its task's order. It takes the options, so that a retry has them.
+		takeSpec(j, c.Spec)
+		j.State = job.Failed
+		j.Error = &c.Refusal
+		event, detail = job.JobFailed, c.Refusal.Message
 	default:
+		takeSpec(j, c.Spec)
 		j.State = job.Pending
-		j.Spec = new(*c.Spec)
-		j.Payload = old.Payload
-		j.PayloadBytes = old.PayloadBytes
 	}
 	if j.State.Terminal() {
 		j.FinishedAt = a.Now
@@ -53,6 +57,14 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 	}
 	r.Job = j.ID
 	return nil
+}
+
+// takeSpec replaces the spec of j, except for its payload.
+func takeSpec(j *model.Job, spec *model.Spec) {
+	spec = new(*spec)
+	spec.Payload = j.Payload
+	spec.PayloadBytes = j.PayloadBytes
+	j.Spec = spec
 }
 
 // refusalOf returns the error with which j fails instead of taking the options in c, or nil.

@@ -81,12 +81,20 @@ func (a *SubmissionApplier) checkDedupAndDependencies(c *command.Submit, itemInd
 	}
 
 	if c.Spec.Batch != 0 && mayMerge(&c.Spec) {
-		return fact.DeduplicationInBatch.Reject()
+		return nameDeclaredDeduplication(fact.DeduplicationInBatch.Reject(), &c.Spec)
 	}
 	if err := a.Dedup.checkUniqueConflict(&c.Spec); err != nil {
-		return err
+		return nameDeclaredDeduplication(err, &c.Spec)
 	}
 	return a.dependencies.check(c, itemIndex)
+}
+
+// nameDeclaredDeduplication adds to a rejection that the task has declared the option that caused it, if it has.
+func nameDeclaredDeduplication(err *job.Error, s *model.Spec) *job.Error {
+	if declared := s.FromTask & model.DeduplicationOptions; declared != 0 {
+		return fact.RemovableOptionDeclared.Wrap(err, s.Type, declared.Names()[0])
+	}
+	return err
 }
 
 // mayMerge reports whether a submission can result in an existing job because of its deduplication key.
@@ -185,9 +193,9 @@ func checkDedupKeyWithinRequest(dedupIndexes map[string]int, jobs []command.Subm
 	case !isRepeat:
 		dedupIndexes[key] = i
 	case !spec.HasSameMetadata(&jobs[earlier].Spec):
-		return fact.MetadataDiffers.Reject()
+		return nameDeclaredDeduplication(fact.MetadataDiffers.Reject(), spec)
 	case !mayMerge(spec):
-		return fact.DuplicateInRequest.Reject(earlier)
+		return nameDeclaredDeduplication(fact.DuplicateInRequest.Reject(earlier), spec)
 	}
 	return nil
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// typeApplier owns the definitions of job types.
+// typeApplier owns the definitions of job types, and the declarations of their tasks.
 type typeApplier struct {
 	*entry.Context
-	rows entry.Table[model.Type]
+	rows         entry.Table[model.Type]
+	declarations entry.Table[model.Declaration]
 
 	owners *store.Owners
 }
@@ -24,6 +25,7 @@ func (a *typeApplier) commands() []entry.Handler {
 		entry.NoResult(a.deleteType),
 		entry.NoResult(a.pauseOrResumeType),
 		entry.NoResult(a.setCircuit),
+		entry.NoResult(a.setDeclarations),
 	}
 }
 
@@ -84,20 +86,48 @@ func (a *typeApplier) newTypeRevision(name string, old *model.Type) *model.Type 
 	return next
 }
 
+// deleteType deletes a definition, or else the declarations of a task. Deleting both at once would leave a
+// running task without its options whenever an operator removes its definition.
 func (a *typeApplier) deleteType(c *command.DeleteJobType) *job.Error {
+	var declarations []model.Key
+	if a.Catalog.JobTypeByKey(a.NamespacedKey(c.Name)) == nil {
+		declarations = entry.KeysWhere(a.declarations, func(d *model.Declaration) bool {
+			return d.Namespace == a.Namespace && d.Type == c.Name && d.Options != nil
+		})
+	}
+
 	cond := c.Precondition
-	cond.MustExist = true
+	cond.MustExist = cond.MustExist || len(declarations) == 0
 	old, err := a.typeIfMatch(c.Name, cond)
 	if err != nil {
 		return err
 	}
-	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, old.Defaults, nil); denied != nil {
+	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, entry.CopyOrZero(old).Defaults, nil); denied != nil {
 		return denied
 	}
 
-	a.rows.Remove(old.Key())
-	a.owners.Remove("type", a.Namespace, c.Name)
-	a.Events.Emit(job.TypeDeleted, old.Key(), "")
+	for _, key := range declarations {
+		a.declarations.Remove(key)
+	}
+	if old != nil {
+		a.rows.Remove(old.Key())
+		a.owners.Remove("type", a.Namespace, c.Name)
+	}
+	a.Events.Emit(job.TypeDeleted, a.NamespacedKey(c.Name), "")
+	return nil
+}
+
+func (a *typeApplier) setDeclarations(c *command.SetDeclarations) *job.Error {
+	for _, d := range c.Set {
+		d.Namespace = a.Namespace
+		d.DeclaredAt = a.Now
+		a.declarations.Put(d.Key(), &d)
+	}
+	for _, d := range c.Remove {
+		if key := model.DeclarationKey(a.Namespace, d.Type, d.Queue); a.declarations.Row(key) != nil {
+			a.declarations.Remove(key)
+		}
+	}
 	return nil
 }
 

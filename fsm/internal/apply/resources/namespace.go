@@ -155,6 +155,7 @@ func (a *namespaceApplier) removeContents(namespace string) {
 
 	tables.RemoveInNamespace(a.tables.Agents.TableOf, namespace)
 	tables.RemoveInNamespace(a.tables.Operations, namespace)
+	tables.RemoveInNamespace(a.tables.Declarations, namespace)
 	tables.RemoveInNamespace(a.tables.Twins, namespace)
 	tables.RemoveInNamespace(a.tables.Secrets, namespace)
 	tables.RemoveInNamespace(a.tables.StickyKeys, namespace)

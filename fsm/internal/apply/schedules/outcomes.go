@@ -116,7 +116,7 @@ func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, result job.Sch
 
 	outcomes.OpenSince = 0
 	finishedInTime := result.PlannedAt >= outcomes.LastOverrun && (result.Succeeded() || result.Failed())
-	canOverlap := s.Overlap == job.OverlapAllow && s.Template.Unique == nil
+	canOverlap := s.Overlap == job.OverlapAllow && s.Template.WithTask(nil).Unique == nil
 	if finishedInTime || canOverlap {
 		clearOverrun(outcomes)
 	}
@@ -203,11 +203,11 @@ func overruns(s *model.Schedule, planned job.Time) bool {
 	for _, r := range outcomes.Recent {
 		progressAt = max(progressAt, r.FinishedAt)
 	}
-	return !overlapsByDelay(s) || s.TickCursor.Sub(progressAt) > s.Template.Delay
+	return !overlapsByDelay(s) || s.TickCursor.Sub(progressAt) > s.Template.WithTask(nil).Delay
 }
 
 func overlapsByDelay(s *model.Schedule) bool {
-	return s.Overlap == job.OverlapAllow && s.Template.Delay != 0
+	return s.Overlap == job.OverlapAllow && s.Template.WithTask(nil).Delay != 0
 }
 
 func (a *outcomeRecorder) recordOverrun(s *model.Schedule, tick *model.Tick) {
@@ -240,7 +240,7 @@ func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, tick *model.Tick)
 // for it. That is the case if the schedule has an unfinished job, or if its last job still holds the unique key
 // because the key lasts for a fixed period.
 func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, tick *model.Tick) {
-	unique := s.Template.Unique
+	unique := s.Template.WithTask(nil).Unique
 	heldByOwnJob := unique != nil && unique.Period > 0 && tick.Reason == duplicateTickReason(s.LastJob)
 	if s.Open == 0 && !heldByOwnJob {
 		a.recordMissedTicks(s, tick)

@@ -17,7 +17,8 @@ func routeOf(s *model.Spec) route {
 }
 
 func (a *TickApplier) templateRoute(s *model.Schedule) route {
-	spec := model.TemplateSpecWithDefaults(&s.Template, a.TypeDefaults(s.Namespace, s.Template.Type))
+	defaults := a.TypeDefaults(s.Namespace, s.Template.Type)
+	spec := model.TemplateSpecWithDefaults(s.Template.WithTask(defaults), defaults)
 	return routeOf(&spec)
 }
 
@@ -77,10 +78,10 @@ func (a *TickApplier) canResubmit(s *model.Schedule, outdated []*model.Job) bool
 // jobs were cancelled.
 func (a *TickApplier) wouldDuplicate(s *model.Schedule, outdated []*model.Job) bool {
 	if len(outdated) > 1 {
-		return s.Template.Unique != nil
+		return s.Template.WithTask(nil).Unique != nil
 	}
 
-	holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
+	holder := a.dedup.JobHoldingKey(s.Namespace, s.Template.DuplicateSpec())
 	if j := outdated[0]; holder == j.ID {
 		return j.Unique.Period > 0 || j.Unique.BlocksDuplicatesIn(job.Cancelled)
 	}

@@ -62,7 +62,7 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 		return fact.ScheduleHasOpenJobs.Reject(cmd.Schedule, old.Open)
 	}
 	if meantToFire {
-		reason, rejected := a.tickSkipReason(old, cmd.RunSpec)
+		reason, rejected := a.tickSkipReason(withTaskOf(old, cmd.TemplateKeys), cmd.RunSpec)
 		if reason != "" {
 			cmd = asSkipped(cmd, reason)
 			cmd.Rejected = rejected
@@ -118,6 +118,16 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 	return nil
 }
 
+// withTaskOf returns s with the options that its job takes from its task according to keys, which may be nil.
+func withTaskOf(s *model.Schedule, keys *command.TemplateKeys) *model.Schedule {
+	if keys == nil {
+		return s
+	}
+	s = new(*s)
+	s.Template.Task = keys.Task
+	return s
+}
+
 // asSkipped returns a copy of cmd that skips its tick.
 func asSkipped(cmd *command.RecordTick, reason string) *command.RecordTick {
 	skipped := new(*cmd)
@@ -146,11 +156,12 @@ func (a *TickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (rea
 		return err.Message, true
 	}
 
-	holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
+	spec := s.Template.DuplicateSpec()
+	holder := a.dedup.JobHoldingKey(s.Namespace, spec)
 	if holder == 0 {
 		return "", false
 	}
-	if j := a.jobs.Find(holder); j != nil && !s.Template.HasSameMetadata(j.Spec) {
+	if j := a.jobs.Find(holder); j != nil && !spec.HasSameMetadata(j.Spec) {
 		return fact.MetadataDiffers.Reject().Message, true
 	}
 	return duplicateTickReason(holder), false
@@ -349,7 +360,7 @@ func (a *TickApplier) triggerScheduleManually(cmd *command.TriggerSchedule, resu
 		return err
 	}
 	count := max(len(cmd.BackfillTimes), 1)
-	if err := a.checkTrigger(old, cmd, count); err != nil {
+	if err := a.checkTrigger(withTaskOf(old, cmd.TemplateKeys), cmd, count); err != nil {
 		return err
 	}
 
@@ -394,7 +405,7 @@ func (a *TickApplier) checkTrigger(s *model.Schedule, cmd *command.TriggerSchedu
 		return err
 	}
 
-	if holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec); holder != 0 {
+	if holder := a.dedup.JobHoldingKey(s.Namespace, s.Template.DuplicateSpec()); holder != 0 {
 		return a.dedup.ErrUniqueKeyInUse(holder, fact.BlocksSubmission.Text())
 	}
 	if len(cmd.BackfillTimes) > 1 && s.Template.Unique != nil {

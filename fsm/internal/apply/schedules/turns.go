@@ -198,8 +198,8 @@ func (a *TurnQueue) releaseJob(old *model.Job) {
 	j := new(*old)
 	j.AwaitsTurn = false
 	j.ResumedAt = a.Now
-	if s := a.scheduleRows.Row(j.ScheduleKey()); s != nil && s.Template.ExpiresIn != 0 && !j.EverStarted() {
-		j.MutableSpec().ExpiresAt = max(a.LeaderClock, j.RunAt).Add(s.Template.ExpiresIn)
+	if s := a.scheduleRows.Row(j.ScheduleKey()); s != nil && s.Template.WithTask(nil).ExpiresIn != 0 && !j.EverStarted() {
+		j.MutableSpec().ExpiresAt = max(a.LeaderClock, j.RunAt).Add(s.Template.WithTask(nil).ExpiresIn)
 	}
 
 	event := job.JobDependenciesChanged

@@ -2066,6 +2066,17 @@ export interface components {
              */
             p99: string;
         };
+        EffectiveOption: {
+            /** @description The name of the submission's field. */
+            name: string;
+            /**
+             * @description Type for a default of the job type, or task for an option that the task's agents declare.
+             * @enum {string}
+             */
+            source: "type" | "task";
+            /** @description The value, as in a submission. */
+            value: unknown;
+        };
         EmittedEvent: {
             /**
              * @description The event's position in the feed.
@@ -2894,6 +2905,8 @@ export interface components {
             defaults?: components["schemas"]["Defaults"];
             /** @description A human-readable description. */
             description?: string;
+            /** @description The options that a new job gets unless its submission sets them. Omitted in lists. */
+            effective_options?: components["schemas"]["QueueOptions"][];
             /** @description Rules that specify how to handle matching failures. */
             error_rules?: components["schemas"]["ErrorPolicy"][];
             /** @description The name that jobs use in their type field. */
@@ -4056,6 +4069,11 @@ export interface components {
             /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
             next_cursor?: string;
             queues: components["schemas"]["Queue"][];
+        };
+        QueueOptions: {
+            options: components["schemas"]["EffectiveOption"][];
+            /** @description The queues, as the submission or the job type selects them, whose agents declare the same options. Omitted for the entry that applies to all other queues. */
+            queues?: string[];
         };
         QuotaLimits: {
             /**
@@ -5498,6 +5516,8 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: components["schemas"]["UniquePolicy"];
+            /** @description The options that the job does not take from its task: unique, debounce, collect, ordering_key or delay. The defaults of the job's type still apply. */
+            without?: string[];
         };
         ScheduleTemplatePatch: {
             /** @description Concurrency limits, which cap how many jobs with the same key run at the same time. */
@@ -5559,6 +5579,8 @@ export interface components {
             type?: string;
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: components["schemas"]["UniquePolicyPatch"] | null;
+            /** @description The options that the job does not take from its task: unique, debounce, collect, ordering_key or delay. The defaults of the job's type still apply. */
+            without?: string[] | null;
         };
         ScheduleTimeline: {
             /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
@@ -6121,6 +6143,8 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and payload. */
             unique?: components["schemas"]["UniquePolicy"];
+            /** @description The options that the job does not take from its task: unique, debounce, collect, ordering_key or delay. The defaults of the job's type still apply. */
+            without?: string[];
         };
         SubmissionDryRun: {
             /** @description The agent that would receive the job. */
@@ -6130,6 +6154,8 @@ export interface components {
              * @enum {string}
              */
             deduplication?: "returned" | "replaced" | "debounced" | "collected";
+            /** @description The options that the job would take from its job type or its task. */
+            inherited_options?: components["schemas"]["EffectiveOption"][];
             /**
              * Format: int64
              * @description The ID of the existing job that the submission matches.
@@ -6146,7 +6172,7 @@ export interface components {
             reasons: components["schemas"]["Reason"][];
             /** @description True if the job could not make progress until an operator intervenes or a suitable agent connects. */
             stuck: boolean;
-            /** @description The submission as it would be stored, with the job type's defaults applied and without the payload. */
+            /** @description The submission as it would be stored, with the job type's defaults and the task's options applied, and without the payload. */
             submission?: components["schemas"]["Spec"];
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
             suggestions: components["schemas"]["Advice"][];
@@ -6276,6 +6302,8 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: components["schemas"]["UniquePolicy"];
+            /** @description The options that the job does not take from its task: unique, debounce, collect, ordering_key or delay. The defaults of the job's type still apply. */
+            without?: string[];
         };
         TenantStatus: {
             /**

@@ -27,5 +27,6 @@ export const templateFields = [
     "timeout",
     "traceparent",
     "type",
-    "unique"
+    "unique",
+    "without"
 ];

@@ -42,6 +42,8 @@ function fieldFlags(field, value) {
       return ["--tag", list(value)];
     case "secrets":
       return ["--secret", list(value)];
+    case "without":
+      return ["--without", list(value)];
     case "metadata":
       return options(value).flatMap((pair) => ["--meta", pair]);
     case "retry":

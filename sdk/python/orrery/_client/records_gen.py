@@ -1848,6 +1848,9 @@ class Template(Record):
     unique: UniquePolicy | None
     """Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not
     submit it."""
+    without: list[str]
+    """The options that the job does not take from its task: unique, debounce, collect, ordering_key or
+    delay. The defaults of the job's type still apply."""
 
 
 class TenantStatus(Record):

@@ -1,0 +1,170 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/gate"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/census"
+)
+
+// The leader keeps the declarations of its agents in memory, and stores those of the majority. See package census.
+
+const (
+	// censusInterval is how soon the census notices that an agent has left, or was cordoned or drained.
+	censusInterval = time.Second
+	// documentRetention is how long the leader keeps declarations that no agent has. It must exceed
+	// wire.DeclarationsResendInterval by the time that an envelope can take.
+	documentRetention = 30 * time.Second
+)
+
+// declarationState is guarded by leaderTerm.mu.
+type declarationState struct {
+	wakeup    chan struct{}
+	documents map[string]*declarationDocument // by digest
+	// counted holds the programs that the latest census has included.
+	counted map[census.Program]bool
+	// awaitingCount holds the welcomes that wait for the next census.
+	awaitingCount []func(*deferredEffects)
+	problems      []model.DeclarationProblem
+}
+
+type declarationDocument struct {
+	census.Document
+	usedAt time.Duration
+}
+
+func newDeclarationState() declarationState {
+	return declarationState{wakeup: newWakeChannel(), documents: map[string]*declarationDocument{}}
+}
+
+// keepDocument stores the declarations in an envelope, if it has any.
+func (d *declarationState) keepDocument(env *wire.Envelope, now time.Duration) {
+	if env.DeclarationsDigest == "" || env.OpenSessionHello == nil {
+		return
+	}
+	if known := d.documents[env.DeclarationsDigest]; known != nil {
+		known.usedAt = now
+	} else if text := env.OpenSessionHello.Declarations; len(text) > 0 {
+		d.documents[env.DeclarationsDigest] = &declarationDocument{Document: census.Document{Text: text}, usedAt: now}
+		chanutil.Notify(d.wakeup)
+	}
+}
+
+// requestCount starts a census without waiting for censusInterval, if the program of a new session is new too.
+func (d *declarationState) requestCount(p census.Program) {
+	if !d.counted[p] {
+		chanutil.Notify(d.wakeup)
+	}
+}
+
+// afterCount calls welcome once a program's declarations have been counted. A job that is submitted after
+// its task's first agent is ready therefore has the task's options.
+func (d *declarationState) afterCount(p census.Program, fx *deferredEffects, welcome func(*deferredEffects)) {
+	if p.Digest == "" || d.counted[p] {
+		welcome(fx)
+		return
+	}
+	d.awaitingCount = append(d.awaitingCount, welcome)
+	chanutil.Notify(d.wakeup)
+}
+
+// declarationsLoop keeps the stored declarations up to date.
+func (t *leaderTerm) declarationsLoop(ctx context.Context) {
+	ticker := time.NewTicker(censusInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-t.declarations.wakeup:
+		}
+
+		t.mu.Lock()
+		fleet := t.surveyFleet()
+		welcomes := t.declarations.awaitingCount
+		t.declarations.awaitingCount = nil
+		t.mu.Unlock()
+
+		var result census.Result
+		if machine := t.scheduler.cfg.Machine; machine.SchemaVersion() >= gate.Declarations {
+			result = t.census.Count(fleet, machine.Now())
+			t.storeDeclarations(ctx, result.Changes)
+		}
+
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
+			t.declarations.problems = result.Problems
+			t.declarations.counted = fleet.Programs()
+			for _, welcome := range welcomes {
+				welcome(fx)
+			}
+		})
+		if result.Pause > 0 && !ctxutil.Sleep(ctx, result.Pause) {
+			return
+		}
+	}
+}
+
+// surveyFleet returns the agents that count, and deletes the documents that no agent has used for a while.
+func (t *leaderTerm) surveyFleet() *census.Fleet {
+	fleet, now := new(census.Fleet), t.clock.now()
+	for _, a := range t.agents.byKey {
+		document := t.declarations.documents[a.program.Digest]
+		if document != nil {
+			document.usedAt = now
+		}
+
+		row := &a.registration
+		switch {
+		case a.leaseExpired, a.byeReceived, row.Status == job.AgentDraining, row.Cordoned != nil:
+		case t.agents.unannouncedRows[a.key] != nil:
+			fleet.Incomplete = true
+		case a.program == census.Program{}: // the leader knows only of its attempts
+		case a.program.Digest == "":
+			fleet.Add(row, a.program, nil)
+		case document == nil: // it is in the announcement of another session
+			fleet.Incomplete = fleet.Incomplete || time.Since(a.connectedAt) < documentRetention
+		default:
+			fleet.Add(row, a.program, &document.Document)
+		}
+	}
+
+	maps.DeleteFunc(t.declarations.documents, func(_ string, d *declarationDocument) bool { return now-d.usedAt > documentRetention })
+	return fleet
+}
+
+// storeDeclarations proposes changes. A later census repeats those that fail.
+func (t *leaderTerm) storeDeclarations(ctx context.Context, changes []command.Item) {
+	var failure error
+	for _, item := range changes {
+		results, err := t.scheduler.cfg.Propose(ctx, item)
+		if err == nil && results[0].Err != nil {
+			err = results[0].Err
+		}
+		failure = cmp.Or(failure, err)
+	}
+	if failure != nil && ctx.Err() == nil {
+		t.log.WarnContext(ctx, "cannot store the options that agents declare", obs.Err(failure))
+	}
+}
+
+// DeclarationProblems returns the tasks whose agents disagree or declare invalid options. The result is nil on a follower.
+func (s *Scheduler) DeclarationProblems() []model.DeclarationProblem {
+	t := s.loadedTerm()
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.declarations.problems
+}
