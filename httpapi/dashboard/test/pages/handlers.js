@@ -13,8 +13,9 @@ import { token, until } from "../harness.js";
  * @param {Tools} t
  * @param {string} type
  * @param {(message: any, reply: (kind: string, fields: object) => void) => void} handle
+ * @param {object} [options] the options that its task declares
  */
-async function connectAgent({ url, namespace }, type, handle) {
+async function connectAgent({ url, namespace }, type, handle, options = {}) {
   const headers = { Authorization: "Bearer " + token, "Orrery-Namespace": namespace };
   const socket = new WebSocket(url + "/v1/agents/connect", "orrery.v1.json", { headers });
   const send = (/** @type {object} */ message) => socket.send(JSON.stringify([message]));
@@ -26,7 +27,7 @@ async function connectAgent({ url, namespace }, type, handle) {
     }
   });
   await once(socket, "open");
-  send({ hello: { protocol: 1, id: "shop", capabilities: [{ type }], slots: 1 } });
+  send({ hello: { protocol: 1, id: "shop", capabilities: [{ type }], declarations: { [type]: options }, slots: 1 } });
   return () => socket.close();
 }
 
@@ -187,4 +188,23 @@ export async function a_run_shows_what_its_handler_waits_for(t) {
   leave();
   await visit(`runs/${id}`);
   await page.locator(".inner-steps").getByText("waiting for signal approved").waitFor();
+}
+
+/** @param {Tools} t */
+export async function the_type_page_and_the_preview_show_declared_options(t) {
+  const { page, api, visit, expectText } = t;
+  await api("PUT", "/v1/types/letter", { defaults: { timeout: "1m" } });
+  const leave = await connectAgent(t, "letter", () => {}, { queue: "intl", timeout: "1h" });
+  await until(async () => (await api("GET", "/v1/types/letter")).effective_options[0].queues);
+
+  await visit("types/letter");
+  await expectText("Options of jobs submitted to default");
+  await page.getByText("intl declared by the task").waitFor();
+  await page.getByText("1m default of the job type").first().waitFor();
+
+  await visit("jobs/new?type=letter");
+  const preview = page.getByLabel("Dry run result");
+  await preview.getByText("The job would have to wait.").waitFor();
+  await preview.getByText("intl declared by the task").waitFor();
+  leave();
 }

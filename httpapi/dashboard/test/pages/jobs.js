@@ -315,7 +315,7 @@ export async function the_command_for_a_duplicate_has_every_field({ api, visit, 
   };
   assert.deepEqual(
     templateFields.filter((field) => !(field in submission)),
-    ["delay", "expires_in", "fairness_key_from", "ordering_key_from", "payload_bytes", "traceparent"],
+    ["delay", "expires_in", "fairness_key_from", "ordering_key_from", "payload_bytes", "traceparent", "without"],
     "add new fields to the submission above",
   );
   for (const body of [submission, { type: "nobody", unique: true }]) {

@@ -8,6 +8,7 @@ import { fitValue, initialValue, SchemaField, shownValue } from "../lib/form.js"
 import { JsonInput, reportUnparsedText } from "../lib/form-inputs.js";
 import { useForm } from "../lib/form-state.js";
 import { Reasons } from "../lib/advice.js";
+import { EffectiveOptions } from "../lib/effective-options.js";
 import { sameJson } from "../lib/json.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { mayList, narrowFilter } from "../lib/list-scope.js";
@@ -262,7 +263,7 @@ function DryRunPreview({ job }) {
   return html`<section class=${"card why " + look} role="status" aria-label="Dry run result">
     <p><b>${summary}</b></p>
     <${Reasons} reasons=${seen.reasons} suggestions=${seen.suggestions} />
-    ${seen.outcome === "start" && !job.queue && html`<p class="dim">If the task declares its own queue, the job moves there first and may have to wait. To check that queue, enter it.</p>`}
+    ${seen.inherited_options && html`<${EffectiveOptions} of=${seen.inherited_options} />`}
     ${!seen.reasons.length && seen.problem && html`<p>${seen.problem.detail}</p>`}
   </section>`;
 }

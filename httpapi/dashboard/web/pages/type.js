@@ -1,11 +1,12 @@
-// The page of a job type: its history and its errors. A type needs no definition to have a page.
+// The page of a job type: its options, its history and its errors. A type needs no definition to have a page.
 
 import { errorSummary } from "../lib/format.js";
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path, request } from "../lib/api.js";
-import { ErrorMessage, PageHeader, StateBadge } from "../lib/components.js";
+import { Card, ErrorMessage, PageHeader, StateBadge } from "../lib/components.js";
+import { EffectiveOptions } from "../lib/effective-options.js";
 import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
 import { ErrorGroups } from "./dead-letters.js";
@@ -36,6 +37,12 @@ export default function Type({ params }) {
     </>
     ${definition?.circuit_breaker && html`<${Circuit} type=${type} open=${Boolean(definition.circuit_opened_at)} />`}
     <${HistoryCharts} scope=${{ type }} />
+    ${definition?.effective_options?.map(
+      ({ queues, options }) =>
+        html`<${Card} title=${queues ? "Options of jobs submitted to " + queues.join(", ") : "Defaults in every queue"}>
+          <${EffectiveOptions} of=${options} />
+        </>`,
+    )}
     ${dead.error && html`<${ErrorMessage} error=${dead.error} retry=${dead.reload} />`}
     <${ErrorGroups}
       title="Errors in the dead-letter queue"
