@@ -1,6 +1,7 @@
 """The options that a task declares, which apply to its jobs from every route.
 
-If a job arrives with such an option unset, the agent hands the job back with the task's values.
+The agent sends them in its hello. If a job still arrives with one unset, because it was accepted
+earlier, the agent hands the job back with the task's values.
 See docs/reference/agent-protocol.md.
 """
 
@@ -11,9 +12,10 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from . import _payloads, _text
+from ._client import without
 from ._client.submission import Submission
 
-# The bits of a dispatch's "unset" field. The options that are missing here act at submission.
+# The options that a task can declare, and their bits in a dispatch's "unset" field.
 BITS = {
     "queue": 1,
     "priority": 2,
@@ -33,6 +35,12 @@ BITS = {
     "secrets": 16384,
     "metadata": 32768,
     "expires_in": 65536,
+    "ordering_key": 131072,
+    "ordering_key_from": 131072,
+    "unique": 262144,
+    "debounce": 524288,
+    "collect": 1048576,
+    "delay": 0,  # too late for a job that has been dispatched
 }
 
 # The values that count as set, but have the effect of an omitted option.
@@ -55,19 +63,26 @@ NEUTRAL: Mapping[str, Any] = {
 _ALTERNATIVES = {"fairness_key": "fairness_key_from", "fairness_key_from": "fairness_key", "expires_in": "expires_at"}
 
 _MAX_BYTES = 16 << 10
+_MAX_TOTAL_BYTES = 1 << 20
 
 
 class Declaration(NamedTuple):
-    """What an agent needs to hand back the jobs of one type."""
+    """The options of one job type."""
 
     mask: int
     options: dict[str, Any]  # as in a request body
 
+    def values_for(self, unset: int) -> dict[str, Any]:
+        """Returns the options that a dispatch lacks. An older leader would reject the names that it does not know."""
+        return {name: value for name, value in self.options.items() if BITS[name] & unset}
+
 
 def _covered(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the options that an agent can supply, except for empty ones. Zero is a priority like any other."""
+    """Returns the options that an agent can declare, except for empty ones that have no effect."""
     return {
-        name: value for name, value in options.items() if name in BITS and (value or (name, value) == ("priority", 0))
+        name: value
+        for name, value in options.items()
+        if name in BITS and (value or (name, value) in (("priority", 0), ("unique", {})))
     }
 
 
@@ -82,13 +97,29 @@ def declare(type: str, options: Mapping[str, Any]) -> Declaration:
     return Declaration(sum({BITS[name] for name in body}), _text.decode_json(encoded))
 
 
-def keep_removals(job: Submission, declared: Mapping[str, Any]) -> None:
-    """Sets each declared option that a job lacks to its neutral value, so that no agent restores the option.
+def hello_fields(declarations: Mapping[str, Declaration]) -> dict[str, Any]:
+    """Returns the hello's part. It is the same in every process of a program, so that nodes store one copy."""
+    options = {type: declared.options for type, declared in sorted(declarations.items()) if declared.options}
+    return {"declarations": options} if options else {}
 
-    Raises ValueError if the option has no such value.
+
+def check_total_size(declarations: Mapping[str, Declaration]) -> None:
+    """Raises ValueError if the declarations do not fit into a hello."""
+    if (size := len(_payloads.encode_request(hello_fields(declarations)))) > _MAX_TOTAL_BYTES:
+        raise ValueError(
+            f"the options of all tasks have {size} bytes, and the limit is {_MAX_TOTAL_BYTES}; "
+            "shorten task_defaults, or divide the tasks between several apps"
+        )
+
+
+def keep_removals(job: Submission, declared: Mapping[str, Any]) -> None:
+    """Sets each declared option that a job lacks to its neutral value, so that the cluster does not restore it.
+
+    Submission.body lists the options that have no such value in `without`. Raises ValueError if it cannot.
     """
-    for name in _covered(declared):
-        if getattr(job, name) or getattr(job, _ALTERNATIVES.get(name, name)):
+    job._declared_options = tuple(_covered(declared))
+    for name in job._declared_options:
+        if name in without.NAMES or getattr(job, name) or getattr(job, _ALTERNATIVES.get(name, name)):
             continue
         if name not in NEUTRAL:
             raise ValueError(f"cannot remove {name} from one job, because {job.type} declares it; set another value")

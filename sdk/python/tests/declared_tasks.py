@@ -28,6 +28,27 @@ def invalid():
     pass
 
 
+@app.task(name="sync", unique=True, ordering_key_from='"customer:" + string(payload.customer)', delay=3600)
+def sync(customer: int):
+    pass
+
+
+@app.task(name="reindex", debounce={"key": "index", "wait": "1h"})
+def reindex():
+    pass
+
+
+PLAIN = {"unique": None, "ordering_key_from": None, "delay": None}
+
+
+@app.task(name="sync_twice")
+def sync_twice(customer: int):
+    job = sync_twice.current_job()
+    job.invoke("awaited", sync.options(**PLAIN).submission(customer))
+    delayed = sync.options(unique=None).submission(customer)
+    return [job.detach("first", delayed), job.detach("second", delayed)]
+
+
 def import_rows():
     with contextlib.suppress(orrery.Stopped):
         time.sleep(60)

@@ -1,21 +1,29 @@
 # mypy: ignore-errors
 """Checks that a task's options apply to its jobs from every route."""
 
-from datetime import timedelta
+import json
+from datetime import UTC, datetime, timedelta
 
 import pytest
-from declared_tasks import app, payout
+from declared_tasks import PLAIN, app, payout, reindex, sync, sync_twice
 from nodes import TIMEOUT, binary
 from scenarios import until
 
 import orrery
+from orrery import _declared, outbox
 from orrery.testing import JobRecorder, temporary_node, temporary_worker
 
 
 @pytest.fixture(scope="module")
-def client():
+def address():
     binary()
-    with temporary_node() as address, temporary_worker("declared_tasks:app", address), orrery.Client(address) as client:
+    with temporary_node() as address:
+        yield address
+
+
+@pytest.fixture(scope="module")
+def client(address):
+    with temporary_worker("declared_tasks:app", address), orrery.Client(address) as client:
         yield client
 
 
@@ -25,6 +33,123 @@ def test_job_by_name_gets_the_options(client):
     assert (job.state, len(job.attempts)) == ("failed", 1)
     assert (job.queue, job.priority, job.timeout, job.tags) == ("bank", 0, timedelta(seconds=30), ["shop"])
     assert (job.concurrency[0].key, job.on_failure) == ("bank", "report")
+
+
+def test_job_by_name_gets_the_options_that_act_at_submission(client):
+    first, second = (client.submit("sync", {"customer": 1}) for _ in range(2))
+
+    assert (first.state, first.ordering_key, first.tags) == ("scheduled", "customer:1", ["shop"])
+    assert (second.id, second.deduplicated) == (first.id, True)
+    assert client.submit(sync.submission(1)).id == first.id
+    assert client.submit(orrery.Submission("sync", {"customer": 1}, unique=False)).id != first.id
+    assert client.submit("reindex", {}).id == client.submit(reindex.submission()).id
+
+
+ROUTES = {
+    "submit": lambda client, job: [client.submit(job).id, client.submit(job).id],
+    "bulk": lambda client, job: [item.id for item in client.submit_many([job, job])],
+    "batch": lambda client, job: client.create_batch([job, job]).job_ids,
+    "outbox": lambda client, job: [
+        client.request("POST", "/v1/jobs", json.loads(outbox._encode(job)))["id"] for _ in range(2)
+    ],
+}
+
+
+@pytest.mark.parametrize("route", ROUTES)
+def test_removed_options_stay_off(client, route):
+    ids = ROUTES[route](client, sync.options(**PLAIN).submission(2))
+
+    jobs = [client.wait(id, timeout=TIMEOUT) for id in set(ids)]
+    assert [(job.state, job.ordering_key, job.unique) for job in jobs] == [("completed", None, None)] * 2
+
+
+def test_removed_options_stay_off_in_children(client):
+    parent = client.run(sync_twice.submission(3), timeout=TIMEOUT)
+
+    assert parent.state == "completed"
+    assert len(set(parent.result)) == 2
+
+
+def test_removed_options_stay_off_in_a_schedule(client, address):
+    producer = orrery.App(address)
+    producer.schedule("plain", "@every 1s", sync.options(**PLAIN), [4])
+    producer.schedule("undebounced", "@yearly", reindex.options(debounce=None))
+    producer.apply_schedules("declared")
+
+    tick = until(lambda: client.request("GET", "/v1/jobs", schedule="plain", state="completed")["jobs"])[0]
+    client.request("DELETE", "/v1/schedules/plain")
+    job = client.get(tick["id"])
+    assert (job.ordering_key, job.unique) == (None, None)
+
+
+@pytest.mark.parametrize(
+    "options, without",
+    [
+        ({}, None),
+        ({"debounce": None}, None),
+        ({"unique": None}, ["unique"]),
+        ({"unique": False}, ["unique"]),
+        ({"unique": {}}, None),
+        ({"without": ["unique"], "delay": None}, ["unique", "delay"]),
+        ({"without": ["ordering_key"]}, ["ordering_key"]),
+        (PLAIN, ["delay", "ordering_key", "unique"]),
+        ({"delay": 0}, None),
+        ({"delay": None, "run_at": datetime(2040, 1, 1, tzinfo=UTC)}, None),
+        ({"ordering_key_from": None, "ordering_key": "all"}, None),
+    ],
+)
+def test_only_a_removed_option_is_turned_off(client, options, without):
+    job = sync.options(**options).submission(5)
+
+    assert job.body().get("without") == without
+    client.submit(job)
+
+
+def test_option_that_is_removed_later_is_turned_off():
+    hooked = orrery.App(task_defaults={"delay": 5})
+    task = hooked.task(name="task", unique={})(lambda: None)
+    hooked.on_enqueue(lambda job: setattr(job, "delay", None))
+
+    job = task.submission()
+    job.unique = None
+    assert job.body()["without"] == ["delay", "unique"]
+
+
+def test_task_that_removes_a_default_of_its_app_declares_nothing():
+    task = orrery.App(task_defaults={"unique": True}).task(name="task", unique=False)(lambda: None)
+
+    assert task.submission().body() == {"type": "task", "payload": {}}
+    assert _declared.hello_fields({"task": _declared.declare("task", task._options)}) == {}
+
+
+def test_worker_with_oversized_declarations_does_not_start():
+    large = orrery.App(task_defaults={"requires": "x" * 16_000})
+    for number in range(70):
+        large.task(name=f"task{number}")(lambda: None)
+
+    with pytest.raises(ValueError, match="the options of all tasks"):
+        large.agent()
+
+
+def test_job_that_precedes_its_worker_fails_until_a_retry_applies_the_ordering_key():
+    binary()
+    with temporary_node() as address, orrery.Client(address) as client:
+        early = client.submit("sync", {"customer": 6})
+        with temporary_worker("declared_tasks:app", address):
+            assert client.wait(early.id, timeout=TIMEOUT).error.kind == "invalid_option"
+            client.retry(early.id)
+            job = client.wait(early.id, timeout=TIMEOUT)
+
+    assert (job.state, job.ordering_key) == ("completed", "customer:6")
+
+
+def test_recorder_runs_jobs_and_children_without_their_removed_options():
+    with JobRecorder(app) as jobs:
+        handles = [sync.options(unique=None).enqueue(7), sync_twice.enqueue(7)]
+        jobs.run()
+
+        assert [handle.state() for handle in handles] == ["completed"] * 2
+        assert jobs.enqueued[0] == sync.options(unique=None).submission(7)
 
 
 def test_failure_handler_gets_its_own_options(client):

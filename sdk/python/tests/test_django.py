@@ -158,6 +158,19 @@ def test_backend_options_apply_to_a_job_by_name(orrery_client: orrery.Client) ->
 
 
 @needs_django_6
+@pytest.mark.usefixtures("orrery_worker")
+def test_another_backend_removes_the_declared_options(orrery_client: orrery.Client) -> None:
+    from django_project.tasks import refresh
+
+    by_name = orrery_client.submit(refresh.module_path, {"args": [], "kwargs": {}})
+    assert (by_name.state, int(refresh.enqueue().id)) == ("scheduled", by_name.id)
+
+    other = refresh.using(backend="eager").enqueue()
+    assert orrery_client.wait(other.id, timeout=TIMEOUT).state == "completed"
+    assert int(other.id) != by_name.id
+
+
+@needs_django_6
 def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.LogCaptureFixture) -> None:
     from django_project.tasks import parse
 

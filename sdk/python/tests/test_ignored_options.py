@@ -104,12 +104,12 @@ def test_ordinary_use_causes_no_warning(warnings: Warnings) -> None:
 
 def test_submission_options_of_a_failure_handler_cause_one_warning(warnings: Warnings) -> None:
     app = orrery.App(task_defaults={"timeout": 1})
-    handler = new_task(app, "handler", queue="q", max_attempts=9, delay=60)
+    handler = new_task(app, "handler", queue="q", max_attempts=9, delay=60, unique=True)
     new_task(app, "first").on_failure(handler)
     new_task(app, "second").on_failure(handler)
 
     [warning] = warnings()
-    assert warning.startswith("ignoring delay of handler ")
+    assert warning.startswith("ignoring unique of handler ")
 
 
 def test_handler_of_a_failure_handler_causes_one_warning(warnings: Warnings) -> None:

@@ -10,7 +10,9 @@ from orrery import Rate, RetryPolicy, Submission
 
 class SubmissionTest(unittest.TestCase):
     def test_unique_false_is_omitted(self) -> None:
-        self.assertEqual(Submission("t", False, unique=False).body(), {"type": "t", "payload": False})
+        self.assertEqual(
+            Submission("t", False, unique=False).body(), {"type": "t", "payload": False, "without": ["unique"]}
+        )
         self.assertEqual(Submission("t", unique=True).body(), {"type": "t", "unique": True})
         self.assertEqual(Submission("t", unique={}).body(), {"type": "t", "unique": {}})
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from .._declared import Declaration
+from .._declared import Declaration, hello_fields
 from . import health
 from .calls import CallRegistry
 from .connection import ConnectConfig, Connection
@@ -112,6 +112,7 @@ class Runtime:
         cas = self._config.connect.tls.trusted_cluster_cas()
         return {
             **self._config.hello,
+            **hello_fields(self._config.declarations),
             "process": self._process,
             **self.executor.attempt_lists(),
             **self.twin.hello_fields(),

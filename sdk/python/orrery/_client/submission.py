@@ -8,6 +8,7 @@ from typing import Any, Generic, TypeVar
 
 from .. import _ignored
 from .._submission_gen import DURATION_FIELDS, SubmissionOptions
+from . import without
 from .provisional import PROVISIONAL_ID
 from .values import format_duration, json_object, payload_fields, to_json_value
 
@@ -23,8 +24,8 @@ class Submission(SubmissionOptions, Generic[R]):
     """A request to create a job whose result has the type R.
 
     Only `type` is required. Every other field of the API is a keyword argument (see
-    SubmissionOptions). If an option is None, the node uses its default. The options are
-    listed in docs/guides/jobs.md.
+    SubmissionOptions). If an option is None, the node uses the value of the job's type or task,
+    or else the default. The options are listed in docs/guides/jobs.md.
     """
 
     type: str
@@ -33,6 +34,8 @@ class Submission(SubmissionOptions, Generic[R]):
     _decode_result: Callable[[Any], R] | None = field(default=None, kw_only=True, repr=False, compare=False)
     # The options that the task had before the enqueue hooks ran.
     _task_options: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False, compare=False)
+    # The names of the options that the task declares. The node restores them unless the request turns them off.
+    _declared_options: tuple[str, ...] = field(default=(), kw_only=True, repr=False, compare=False)
     # The names that were passed to Task.options, or None if no task created the submission.
     _task_overrides: tuple[str, ...] | None = field(default=None, kw_only=True, repr=False, compare=False)
     # The payload without the defaults that models filled in, if it has any.
@@ -45,12 +48,18 @@ class Submission(SubmissionOptions, Generic[R]):
         _ignored.check_retry(self.retry)
         body: dict[str, Any] = {}
         for name, value in vars(self).items():
-            if value is None or (name == "unique" and value is False):  # the API rejects "unique": false
+            if value is None or (name == "unique" and value is False):  # the API has `without` instead
                 continue
             if name == "payload":
                 body.update(payload_fields(value))
             elif not name.startswith("_"):
                 body[name] = format_duration(value) if name in DURATION_FIELDS else to_json_value(value)
+
+        # A submission by name cannot know its task's options, so unique=False counts as a removal.
+        refuses_unique = self.unique is False and self._task_overrides is None
+        if removed := without.removed(["unique"] if refuses_unique else self._declared_options, body):
+            body["without"] = [*body.get("without", ()), *removed]
+
         if self._positional is not None:
             body["metadata"] = {**body.get("metadata", {}), POSITIONAL_KEY: str(self._positional)}
         if self._provisional_id:

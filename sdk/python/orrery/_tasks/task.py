@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
 from .. import _declared, _ignored
+from .._client import without
 from .._submission_gen import JobOptions
 from ..job import BlockingJob, Job, current_job
 from ..records import StoredJob, Submission, SubmittedJob
@@ -67,7 +68,7 @@ class Task(Generic[P, R]):
         Example:
             send_email.options(delay=60, priority=9).enqueue("ada@example.com")
         """
-        task = type(self)(self._definition, self._clients, {**self._options, **options})
+        task = type(self)(self._definition, self._clients, without.override(self._options, options))
         task._overrides = {**self._overrides, **options}
         task._original = self._original
         return task
@@ -77,7 +78,7 @@ class Task(Generic[P, R]):
 
         The function runs as a job of its own, with the failed job's arguments. It finds the details in
         orrery.current_job().failure_of. Define it next to the task, because producers must import it too.
-        If it is a task, its own options apply to that job, except for those that act at submission.
+        If it is a task, its own options apply to that job, except for unique and debounce.
 
         Example:
             @encode.on_failure
@@ -110,7 +111,7 @@ class Task(Generic[P, R]):
     def _warn_as_handler(self, options: Collection[str]) -> None:
         if "on_failure" in options:
             _ignored.warn(["on_failure"], f"of {self.name} when it handles a failure; a handler has no handler")
-        at_submission = [name for name in options if name not in _declared.BITS]
+        at_submission = [name for name in options if name not in _declared.BITS or name in ("unique", "debounce")]
         _ignored.warn(at_submission, f"of {self.name} when it handles a failure, because they act at submission")
 
     def _own_options(self) -> dict[str, Any]:

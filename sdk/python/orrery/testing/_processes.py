@@ -53,7 +53,7 @@ def temporary_node() -> Iterator[str]:
 
 @contextlib.contextmanager
 def temporary_worker(app_path: str, address: str, flags: Sequence[str] = ()) -> Iterator[subprocess.Popen[bytes]]:
-    """Runs the worker command with this process's import path, and yields once it has connected.
+    """Runs the worker command with this process's import path, and yields once it is ready for jobs.
 
     With Django, the worker uses this process's test databases. Connecting to any other database fails.
     """
@@ -64,11 +64,15 @@ def temporary_worker(app_path: str, address: str, flags: Sequence[str] = ()) -> 
     env[_test_worker.DATABASES] = _test_worker.database_names()
     with Client(address, namespace="default") as client, subprocess.Popen(command, env=env) as worker:
 
-        def connected() -> bool:
-            return bool(client.request("GET", "/v1/agents", selector=f"id={id}")["agents"])
+        def takes_jobs() -> bool:
+            """The agent is listed before its tasks' options are stored, but can receive jobs only afterward."""
+            loads = [
+                agent.get("load", {}) for agent in client.request("GET", "/v1/agents", selector=f"id={id}")["agents"]
+            ]
+            return any(load.get("credit") or load.get("assigned") for load in loads)
 
         try:
-            _wait_until_ready("worker", worker, connected)
+            _wait_until_ready("worker", worker, takes_jobs)
             yield worker
         finally:
             worker.terminate()

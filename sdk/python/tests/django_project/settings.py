@@ -13,6 +13,7 @@ TASKS = {
         "OPTIONS": {"max_attempts": 2, "retry": {"initial": "10ms"}},
     },
     "eager": {"BACKEND": "orrery.django.backend.OrreryBackend", "QUEUES": [], "OPTIONS": {"on_commit": False}},
+    "unique": {"BACKEND": "orrery.django.backend.OrreryBackend", "OPTIONS": {"unique": True, "delay": 3600}},
     "immediate": {"BACKEND": "django.tasks.backends.immediate.ImmediateBackend"},
 }
 if django.VERSION < (6, 0):

@@ -70,3 +70,7 @@ if django.VERSION >= (6, 0):
     @task(takes_context=True)  # type: ignore[untyped-decorator]
     async def parse(context: TaskContext, texts: list[str]) -> object:
         return json.loads(texts[context.attempt - 1])
+
+    @task(backend="unique")  # type: ignore[untyped-decorator]
+    def refresh() -> None:
+        pass
