@@ -33,12 +33,8 @@ export class App {
 	}
 
 	/** Like {@link defineTask}, but the task uses this app's defaults and enqueue hooks. */
-	readonly task = ((type: string, options: TaskDefaults = {}): Task => {
-		const task = createTask(type, options, this.#defaults);
-		const create = task.submission;
-		const submission: typeof create = async (...args) => this.#runHooks(await create(...args));
-		return Object.assign(task, { submission });
-	}) as typeof defineTask;
+	readonly task = ((type: string, options: TaskDefaults = {}): Task =>
+		createTask(type, options, this.#defaults, (submission) => this.#runHooks(submission))) as typeof defineTask;
 
 	/**
 	 * Registers a synchronous function that can modify each submission of this app's tasks, or throw to

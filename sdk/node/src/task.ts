@@ -1,5 +1,5 @@
 import { checkIsOptions, givenOptions, rejectOptions } from "./check-options.js";
-import { checkNotRemoved } from "./declared-options.js";
+import { checkNotRemoved, isTurnedOff, keepRemovals } from "./declared-options.js";
 import { requestBody } from "./encode.js";
 import { parseData } from "./json.js";
 import { encodePayload, validate, type Schema, type Serialized } from "./payload.js";
@@ -38,7 +38,8 @@ export interface Task<Payload = unknown, Result = unknown, Input = Payload> {
 	readonly parse: ((payload: unknown) => Promise<Payload>) | undefined;
 	/**
 	 * Validates a payload and resolves with a submission for the outbox, a batch or a schedule. Each
-	 * option replaces the task's default; objects and arrays are not merged.
+	 * option replaces the task's default; objects and arrays are not merged. To turn off the task's
+	 * deduplication, ordering key or delay, list it in `without`.
 	 *
 	 * @throws {@link PayloadError} if the payload cannot be encoded as JSON or does not match the schema.
 	 */
@@ -65,11 +66,16 @@ export function defineTask<Payload = unknown, Result = unknown>(
 	options?: TaskOptions<NoInfer<Payload>>,
 ): Task<Serialized<Payload>, Result, Payload>;
 export function defineTask(type: string, options: TaskOptions<never> & { schema?: Schema } = {}): Task {
-	return createTask(type, options, {});
+	return createTask(type, options, {}, (submission) => submission);
 }
 
 /** Implements `defineTask` and `App.task`. */
-export function createTask(type: string, options: TaskOptions<never>, appDefaults: TaskDefaults): Task {
+export function createTask(
+	type: string,
+	options: TaskOptions<never>,
+	appDefaults: TaskDefaults,
+	runHooks: (submission: Submission) => Submission,
+): Task {
 	const merged = withDefaults(options as JobOptions, appDefaults) as TaskOptions<never> & { schema?: Schema };
 	const { schema, onFailure, ...rest } = merged;
 	const handlerType = typeof onFailure === "object" ? onFailure?.type : onFailure;
@@ -94,7 +100,11 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 			await parse?.(decode()); // validate a separate copy, because a transform may modify its input
 			const jobOptions = withDefaults(overrides, defaults);
 			checkNotRemoved(type, defaults, overrides);
-			return { ...jobOptions, type, payload: decode() };
+
+			const submission = runHooks({ ...jobOptions, type, payload: decode() });
+			// A hook can send the job to another task.
+			keepRemovals(submission, submission.type === type ? defaults : {});
+			return submission;
 		},
 		returns: <R>() => task as Task<unknown, R>,
 	};
@@ -120,6 +130,7 @@ function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
 	checkJobOptions(options);
 	const explicit = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();
-	const inherited = Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name)));
+	const isInherited = (name: string) => !replaced.includes(name) && !isTurnedOff(name, options);
+	const inherited = Object.fromEntries(Object.entries(defaults).filter(([name]) => isInherited(name)));
 	return { ...inherited, ...explicit };
 }

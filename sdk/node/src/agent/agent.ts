@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { MessageChannel, type MessagePort, type Worker } from "node:worker_threads";
 
 import { checkOptions, givenOptions, noEffect } from "../check-options.js";
-import { declaredOptions, type DeclaredOptions } from "../declared-options.js";
+import { declaredOptions, helloDeclarations, type DeclaredOptions } from "../declared-options.js";
 import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
@@ -244,6 +244,7 @@ export class Agent {
 	 *
 	 * @throws {@link RejectedError} if a node rejects the agent permanently.
 	 * @throws Error if `run` or `close` has already been called, a module cannot be loaded, or `healthAddr` is in use.
+	 * @throws RangeError if the options of all tasks exceed 1 MiB.
 	 */
 	async run(options: RunOptions = {}): Promise<void> {
 		checkOptions(options, ["signal", "handleSignals", "handleRejections"]);
@@ -396,12 +397,16 @@ export class Agent {
 	 * carries the handlers' assignments and output, and `config.unread` counts the output that the core has yet to read.
 	 */
 	async #runCore(modules: Modules, handlers: Map<string, Handler>): Promise<void> {
+		const declared = new Map(this.#handlers.map((handler) => [handler.type, handler.declared]));
+		const declarations = helloDeclarations(declared);
+
 		const clock = createLeaseClock();
 		const { port1: port, port2: hostPort } = new MessageChannel();
 		const config: CoreConfig = {
 			settings: this.#settings,
 			capabilities: this.#handlers.map(({ type, version, pin }) => ({ type, version, pin })),
-			declared: new Map(this.#handlers.map(({ type, declared }) => [type, declared])),
+			declared,
+			declarations,
 			modules,
 			callbacks: this.#callbacks.present,
 			clockOrigin: clock.origin,

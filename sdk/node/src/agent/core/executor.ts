@@ -1,4 +1,4 @@
-import type { DeclaredOptions } from "../../declared-options.js";
+import { unsetValues, type DeclaredOptions } from "../../declared-options.js";
 import { isFailure, outcomeFromError, type Outcome } from "../outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "../protocol.js";
 import { failureText, hasSecrets, hiddenMessage, noteSecrets } from "../secrets.js";
@@ -132,8 +132,9 @@ export class Executor implements AttemptOwner {
 		}
 
 		const declared = this.declared.get(dispatch.type)!;
-		if ((dispatch.unset ?? 0) & declared.mask) {
-			this.sendQueue.send(encodeAttemptMessage("reject", dispatch, { options: declared.values }));
+		const unset = dispatch.unset ?? 0;
+		if (unset & declared.mask) {
+			this.sendQueue.send(encodeAttemptMessage("reject", dispatch, { options: unsetValues(declared, unset) }));
 			return;
 		}
 
