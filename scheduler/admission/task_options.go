@@ -45,6 +45,11 @@ func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Templat
 	}
 
 	declared := declaration.Options
+	if declared.Set&^left&model.OptionQueue != 0 && declared.Values.Queue != declaration.Queue {
+		// The agents' roles were checked for the declared queue, which this job does not enter. The hand-back
+		// checks them for the job's own queue.
+		left &^= model.OptionSecrets | model.OptionOnFailure
+	}
 	share := &model.TaskShare{Taken: model.TaskOptionsOf(&declared.Values, left&declared.Set&^rules.ignored, declared.NarrowsDisplacement)}
 	if !rules.silent {
 		share.Ignored = left & declared.Set & rules.ignored

@@ -242,3 +242,23 @@ func TestDeclaredLimitCannotCancelOtherJobs(t *testing.T) {
 		equal(t, succeeds(d.admin.Jobs.Get(t.Context(), victim.Job))(t).CancelRequested, false)
 	})
 }
+
+func TestDeclaredSecretsStayInTheDeclaredQueue(t *testing.T) {
+	runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
+		token := createToken(t, d.admin, "w",
+			job.RoleBinding{Role: "agent", Namespace: "default", Queues: []string{"default"}, Types: []string{"app.*"}},
+			job.RoleBinding{Role: "submitter", Namespace: "default", Queues: []string{"mail"}, Secrets: []string{"key"}})
+		a := dialRawAgent(t, d.sim, "w", d.sim.Leader(), token.Secret, "default")
+		a.send(wire.Message{Hello: &wire.Hello{
+			ProtocolVersion: wire.ProtocolVersion, ID: "w", Slots: 1, Capabilities: []job.Capability{{Type: "app.a"}},
+			Declarations: job.JSON(`{"app.a":{"queue":"mail","priority":9,"secrets":["key"],"on_failure":"refund"}}`),
+		}})
+		a.await(wire.KindWelcome)
+
+		d.raw.want(http.MethodPost, "/v1/jobs", `{"type":"app.a"}`, http.StatusCreated, `"secrets":["key"]`)
+		response := d.raw.want(http.MethodPost, "/v1/jobs", `{"type":"app.a","queue":"default"}`, http.StatusCreated, `"priority":9`)
+		if strings.Contains(response, `"secrets"`) || strings.Contains(response, `"on_failure"`) {
+			t.Errorf("the job has options that the agent may declare only for the queue mail: %s", response)
+		}
+	})
+}
