@@ -67,10 +67,11 @@ func (d *declarationState) requestCount(p census.Program) {
 	}
 }
 
-// afterCount calls welcome once a program's declarations have been counted. A job that is submitted after
-// its task's first agent is ready therefore has the task's options.
-func (d *declarationState) afterCount(p census.Program, fx *deferredEffects, welcome func(*deferredEffects)) {
-	if p.Digest == "" || d.counted[p] {
+// afterCount calls welcome once an agent's declarations have been counted. A job that is submitted after
+// its task's first agent is ready therefore has the task's options. An agent with attempts does not wait, because
+// its lease could expire while the leader stores the declarations of other agents.
+func (d *declarationState) afterCount(a *agent, fx *deferredEffects, welcome func(*deferredEffects)) {
+	if a.program.Digest == "" || d.counted[a.program] || len(a.attempts) > 0 {
 		welcome(fx)
 		return
 	}

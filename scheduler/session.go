@@ -133,7 +133,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 			//
 			// Registrations are refused on a full disk because an agent can reconnect any number of
 			// times. Writing each registration could use up the remaining space.
-			t.declarations.afterCount(a.program, fx, func(fx *deferredEffects) {
+			t.declarations.afterCount(a, fx, func(fx *deferredEffects) {
 				if a.hasOpenSession(session) {
 					t.sendWelcome(a, env.Reannounced, drop, fx)
 				}
