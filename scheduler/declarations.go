@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
-	"maps"
+	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -25,12 +25,16 @@ const (
 	// documentRetention is how long the leader keeps declarations that no agent has. It must exceed
 	// wire.DeclarationsResendInterval by the time that an envelope can take.
 	documentRetention = 30 * time.Second
+	// maxDocumentBytesPerIdentity limits the declarations that the leader keeps for the agents of one identity.
+	maxDocumentBytesPerIdentity = 32 << 20
 )
 
 // declarationState is guarded by leaderTerm.mu.
 type declarationState struct {
 	wakeup    chan struct{}
 	documents map[string]*declarationDocument // by digest
+	// documentBytes holds the size of the documents by the identity that sent them first.
+	documentBytes map[string]int
 	// counted holds the programs that the latest census has included.
 	counted map[census.Program]bool
 	// awaitingCount holds the welcomes that wait for the next census.
@@ -40,11 +44,12 @@ type declarationState struct {
 
 type declarationDocument struct {
 	census.Document
-	usedAt time.Duration
+	identity string
+	usedAt   time.Duration
 }
 
 func newDeclarationState() declarationState {
-	return declarationState{wakeup: newWakeChannel(), documents: map[string]*declarationDocument{}}
+	return declarationState{wakeup: newWakeChannel(), documents: map[string]*declarationDocument{}, documentBytes: map[string]int{}}
 }
 
 // keepDocument stores the declarations in an envelope, if it has any.
@@ -52,11 +57,34 @@ func (d *declarationState) keepDocument(env *wire.Envelope, now time.Duration) {
 	if env.DeclarationsDigest == "" || env.OpenSessionHello == nil {
 		return
 	}
-	if known := d.documents[env.DeclarationsDigest]; known != nil {
+	known, text := d.documents[env.DeclarationsDigest], env.OpenSessionHello.Declarations
+	if known != nil {
 		known.usedAt = now
-	} else if text := env.OpenSessionHello.Declarations; len(text) > 0 {
-		d.documents[env.DeclarationsDigest] = &declarationDocument{Document: census.Document{Text: text}, usedAt: now}
-		chanutil.Notify(d.wakeup)
+	}
+	if len(text) == 0 || known != nil && known.Problem == "" {
+		return
+	}
+
+	document := &declarationDocument{identity: env.Identity, usedAt: now}
+	if d.documentBytes[env.Identity]+len(text) > maxDocumentBytesPerIdentity {
+		document.Problem = fmt.Sprintf("the different declarations of the agents with this identity exceed %d bytes", maxDocumentBytesPerIdentity)
+	} else {
+		document.Text = text
+		d.documentBytes[env.Identity] += len(text)
+	}
+	d.documents[env.DeclarationsDigest] = document
+	chanutil.Notify(d.wakeup)
+}
+
+// pruneDocuments deletes the documents that no agent has used for documentRetention.
+func (d *declarationState) pruneDocuments(now time.Duration) {
+	clear(d.documentBytes)
+	for digest, document := range d.documents {
+		if now-document.usedAt > documentRetention {
+			delete(d.documents, digest)
+		} else {
+			d.documentBytes[document.identity] += len(document.Text)
+		}
 	}
 }
 
@@ -140,7 +168,7 @@ func (t *leaderTerm) surveyFleet() *census.Fleet {
 		}
 	}
 
-	maps.DeleteFunc(t.declarations.documents, func(_ string, d *declarationDocument) bool { return now-d.usedAt > documentRetention })
+	t.declarations.pruneDocuments(now)
 	return fleet
 }
 

@@ -1,8 +1,10 @@
 package scheduler
 
 import (
+	"strconv"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/scheduler/internal/census"
 )
 
@@ -22,5 +24,33 @@ func TestOnlyIdleAgentsWaitForTheCensus(t *testing.T) {
 	d.afterCount(a, nil, welcome)
 	if welcomes != 1 {
 		t.Fatal("an agent with an attempt waits for the census")
+	}
+}
+
+func TestDeclarationsInMemoryAreLimitedByIdentity(t *testing.T) {
+	t.Parallel()
+	d := newDeclarationState()
+	hello := &wire.Hello{Declarations: make([]byte, wire.MaxDeclarationsBytes)}
+	isKept := func(identity, digest string) bool {
+		d.keepDocument(&wire.Envelope{Identity: identity, DeclarationsDigest: digest, OpenSessionHello: hello}, 0)
+		return len(d.documents[digest].Text) > 0
+	}
+
+	for i := range maxDocumentBytesPerIdentity / wire.MaxDeclarationsBytes {
+		if !isKept("a", strconv.Itoa(i)) {
+			t.Fatalf("document %d is within the limit, but was not kept", i)
+		}
+	}
+	d.pruneDocuments(documentRetention)
+	if isKept("a", "extra") {
+		t.Error("a document beyond the limit was kept")
+	}
+	if !isKept("b", "extra") {
+		t.Error("the limit of one identity applies to another")
+	}
+
+	d.pruneDocuments(2 * documentRetention)
+	if !isKept("a", "later") {
+		t.Error("deleted documents still count toward the limit")
 	}
 }

@@ -41,6 +41,8 @@ func ProgramOf(a *model.Agent, digest string) Program {
 // Document holds the declarations of a hello. Only a Census may use it once it is part of a Fleet.
 type Document struct {
 	Text []byte
+	// Problem is the reason why the leader has not kept the text, if it has not.
+	Problem string
 
 	members map[string]json.RawMessage
 	tasks   map[string]parsedTask
@@ -58,6 +60,9 @@ type parsedTask struct {
 func (c *Census) task(d *Document, jobType string) parsedTask {
 	if d == nil {
 		return parsedTask{}
+	}
+	if d.Problem != "" {
+		return parsedTask{problem: d.Problem}
 	}
 	if d.tasks == nil {
 		d.tasks = map[string]parsedTask{}
