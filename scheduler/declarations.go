@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -27,6 +28,8 @@ const (
 	documentRetention = 30 * time.Second
 	// maxDocumentBytesPerIdentity limits the declarations that the leader keeps for the agents of one identity.
 	maxDocumentBytesPerIdentity = 32 << 20
+	// upgradeGrace is how long a node may take to apply the first declarations after an upgrade.
+	upgradeGrace = 5 * job.Second
 )
 
 // declarationState is guarded by leaderTerm.mu.
@@ -40,6 +43,9 @@ type declarationState struct {
 	// awaitingCount holds the welcomes that wait for the next census.
 	awaitingCount []func(*deferredEffects)
 	problems      []model.DeclarationProblem
+	// upgradeGraceEnd is when admission has the declarations of the agents that were connected as the cluster
+	// version rose. Older jobs do not fail for a missed ordering key. It is zero if this term has had no such agents.
+	upgradeGraceEnd job.Time
 }
 
 type declarationDocument struct {
@@ -107,6 +113,17 @@ func (d *declarationState) afterCount(a *agent, fx *deferredEffects, welcome fun
 	chanutil.Notify(d.wakeup)
 }
 
+// trackUpgrade updates upgradeGraceEnd after a census, or after one that the cluster version did not allow.
+func (d *declarationState) trackUpgrade(isSupported bool, now job.Time) {
+	const pending = job.Time(math.MaxInt64)
+	switch {
+	case !isSupported && len(d.documents) > 0:
+		d.upgradeGraceEnd = pending
+	case isSupported && d.upgradeGraceEnd == pending:
+		d.upgradeGraceEnd = now.Add(upgradeGrace)
+	}
+}
+
 // declarationsLoop keeps the stored declarations up to date.
 func (t *leaderTerm) declarationsLoop(ctx context.Context) {
 	ticker := time.NewTicker(censusInterval)
@@ -126,12 +143,16 @@ func (t *leaderTerm) declarationsLoop(ctx context.Context) {
 		t.mu.Unlock()
 
 		var result census.Result
-		if machine := t.scheduler.cfg.Machine; machine.SchemaVersion() >= gate.Declarations {
+		machine := t.scheduler.cfg.Machine
+		isSupported := machine.SchemaVersion() >= gate.Declarations
+		if isSupported {
 			result = t.census.Count(fleet, machine.Now())
 			t.storeDeclarations(ctx, result.Changes)
 		}
 
+		now := machine.Now()
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
+			t.declarations.trackUpgrade(isSupported, now)
 			t.declarations.problems = result.Problems
 			t.declarations.counted = fleet.Programs()
 			for _, welcome := range welcomes {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/scheduler/internal/census"
 )
@@ -52,5 +53,28 @@ func TestDeclarationsInMemoryAreLimitedByIdentity(t *testing.T) {
 	d.pruneDocuments(2 * documentRetention)
 	if !isKept("a", "later") {
 		t.Error("deleted documents still count toward the limit")
+	}
+}
+
+func TestUpgradeGraceEndsAfterTheFirstCensus(t *testing.T) {
+	t.Parallel()
+	const start, firstCensus, later = job.Time(1_000), job.Time(3_600_000), job.Time(7_200_000)
+	d := newDeclarationState()
+	d.documents["digest"] = new(declarationDocument)
+
+	d.trackUpgrade(true, start)
+	if d.upgradeGraceEnd != 0 {
+		t.Errorf("a term without an upgrade has a grace period until %d", d.upgradeGraceEnd)
+	}
+
+	d.trackUpgrade(false, start)
+	if d.upgradeGraceEnd <= later {
+		t.Errorf("the grace period ends at %d, although no census has run", d.upgradeGraceEnd)
+	}
+
+	d.trackUpgrade(true, firstCensus)
+	d.trackUpgrade(true, later)
+	if want := firstCensus.Add(upgradeGrace); d.upgradeGraceEnd != want {
+		t.Errorf("the grace period ends at %d, want %d", d.upgradeGraceEnd, want)
 	}
 }

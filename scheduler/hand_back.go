@@ -30,6 +30,7 @@ type handBack struct {
 	agentIdentity string
 	capabilities  []job.Capability
 	options       job.JSON
+	graceEnd      job.Time // declarationState.upgradeGraceEnd
 }
 
 // queueHandBack passes a handed-back job to handBackLoop, because admission evaluates expressions. The agent
@@ -41,6 +42,7 @@ func (t *leaderTerm) queueHandBack(att *attempt, options job.JSON) {
 		agentIdentity: att.agent.registration.Identity,
 		capabilities:  att.agent.registration.Capabilities,
 		options:       options,
+		graceEnd:      t.declarations.upgradeGraceEnd,
 	}})
 	att.advancePhase(onFinishProposed)
 	t.attempts.freeSlot(att)
@@ -86,6 +88,7 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 		Agent:     access.Resolve(cfg.Machine, h.agentIdentity),
 		Creator:   access.Resolve(cfg.Machine, row.CreatedBy),
 		ByPattern: !slices.ContainsFunc(h.capabilities, func(c job.Capability) bool { return c.Type == row.Type }),
+		InUpgrade: row.CreatedAt < h.graceEnd,
 	})
 	if rejection != nil {
 		return refuse(rejection.Error())

@@ -20,6 +20,9 @@ type Declaration struct {
 	Agent, Creator access.Principal
 	// ByPattern is set if the agent handles the job's type through a pattern, which cannot have a declaration.
 	ByPattern bool
+	// InUpgrade is set if the job was accepted after the cluster version rose, but before the leader had stored the
+	// declarations of the connected agents. Like an older job, it runs without its task's ordering key.
+	InUpgrade bool
 }
 
 // AdmitDeclared returns the spec that j has after it takes the declared value of each option that is unset.
@@ -50,7 +53,7 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (_ *model.Spec, mi
 		spec.Payload, _ = valueAtPointer(spec.Payload, "/0")
 	}
 	fieldErrs = a.computeLimitKeys(spec, declared.FairnessKeyFrom)
-	if found&model.OptionOrdering != 0 && !d.ByPattern {
+	if found&model.OptionOrdering != 0 && !d.ByPattern && !d.InUpgrade {
 		switch rejection := a.declaredOrderingKey(spec, declared); {
 		case rejection == nil:
 			taken |= model.OptionOrdering
