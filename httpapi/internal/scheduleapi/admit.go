@@ -24,6 +24,13 @@ func (h *Handler) admitScheduleTarget(
 		return h.runSpecForSchedule(ctx, namespace, spec)
 	}
 
+	// An older node would not store the field, and the ticks would later take the options that it turns off.
+	if len(spec.Template.Without) > 0 {
+		if err := h.CheckCommandSupported(ctx, new(command.SetDeclarations)); err != nil {
+			return nil, err
+		}
+	}
+
 	var stored *model.Template
 	if old != nil {
 		stored = &old.Template

@@ -393,3 +393,16 @@ func TestOrderingKeysNeedVersion2(t *testing.T) {
 		})
 	})
 }
+
+// A node of version 0.2.0 would drop the options that a schedule turns off.
+func TestScheduleWithoutOptionsNeedsVersion3(t *testing.T) {
+	t.Parallel()
+	release := filepath.Join(releasesDir, "0.1.0")
+	runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
+		spec := api.ScheduleDefinition{Expressions: []string{"@yearly"}, Template: api.ScheduleTemplate{Type: "echo", Without: []string{"unique"}}}
+		_, err := c.Client().Schedules.Put(t.Context(), "plain", spec, client.Precondition{})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "schema_too_old" {
+			t.Errorf("got %v, want schema_too_old", err)
+		}
+	})
+}
