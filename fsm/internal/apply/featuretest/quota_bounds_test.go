@@ -23,9 +23,10 @@ var commandsByBound = map[string]string{
 	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step start_wait end_waits allow_cleanup update_saga finish_attempt hand_back",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
-	"checked against both":           "submit submit_all create_batch edit_job retry_dead_letters advance_operation set_workflow start_run advance_run start_children",
-	"checked against artifact_quota": "start_upload append_upload",
-	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
+	"checked against both":                              "submit submit_all create_batch edit_job retry_dead_letters advance_operation set_workflow start_run advance_run start_children",
+	"checked against artifact_quota":                    "start_upload append_upload",
+	"proposed only by the leader, which caps the table": "set_declarations",
+	"evicts older rows":                                 "start_operation stop_operation emit_event record_audit",
 	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch roll_back_job",
 	"adds one job for each failure of an admitted job, whose retry is its own request":       "create_failure_handler",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote release_job end_agent_session
@@ -45,6 +46,7 @@ var tablesByBound = map[string]string{
 	"stored_bytes":                     "jobs job_steps job_children keys log_heads log_chunks batches workflow_versions runs run_items",
 	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky rollout_locks secrets channels alerts resource_owners join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
+	"a maximum size of the table":      "declarations",
 	"expiry within a day":              "watch_tokens",
 	"a maximum row count":              "ticks operations type_counts error_groups result_logs history history_periods identities tokens audit audit_streams revoked_keys",
 	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",
