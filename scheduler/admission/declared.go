@@ -53,13 +53,15 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (_ *model.Spec, mi
 		spec.Payload, _ = valueAtPointer(spec.Payload, "/0")
 	}
 	fieldErrs = a.computeLimitKeys(spec, declared.FairnessKeyFrom)
-	if found&model.OptionOrdering != 0 && !d.ByPattern && !d.InUpgrade {
-		switch rejection := a.declaredOrderingKey(spec, declared); {
-		case rejection == nil:
+
+	// Stored work has no caller who could submit it again, so it runs without the key, and has a warning.
+	mayFail := !d.ByPattern && !d.InUpgrade && !isStoredWork(j)
+	if found&model.OptionOrdering != 0 && mayFail {
+		if rejection := a.declaredOrderingKey(spec, declared); rejection != nil {
+			missedOrder = "a retry runs the job without that key, because " + rejection.Error()
+		} else {
 			taken |= model.OptionOrdering
 			missedOrder = "retry the job to run it with the key " + strconv.Quote(spec.OrderingKey)
-		case !isStoredWork(j):
-			missedOrder = "a retry runs the job without that key, because " + rejection.Error()
 		}
 	}
 	if a.jobTypes.SchemaVersion() >= gate.Declarations {

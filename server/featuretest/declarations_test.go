@@ -262,3 +262,15 @@ func TestDeclaredSecretsStayInTheDeclaredQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestTickThatPrecedesItsWorkerRunsUnordered(t *testing.T) {
+	runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
+		d.raw.want(http.MethodPut, "/v1/schedules/s", `{"expressions":["@yearly"],"template":{"type":"ledger"}}`, http.StatusCreated, "")
+		d.raw.want(http.MethodPost, "/v1/schedules/s/run", `{}`, http.StatusCreated, "")
+		d.deploy("worker", api.Submission{Type: "ledger", OrderingKey: "account"})
+		d.raw.want(http.MethodPost, "/v1/types/ledger/resume", "", http.StatusOK, "")
+
+		time.Sleep(10 * time.Second)
+		d.raw.want(http.MethodGet, "/v1/jobs?state=completed", "", http.StatusOK, `"warning":`)
+	})
+}
