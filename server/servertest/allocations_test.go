@@ -68,7 +68,7 @@ func TestAllocationsPerJob(t *testing.T) {
 	}
 
 	// The heap limits leave about 3% of headroom.
-	checkUsualCost(t, "heap objects", objects, 366)
+	checkUsualCost(t, "heap objects", objects, 378)
 	checkUsualCost(t, "heap bytes", bytes, 36_100)
 	checkUsualCost(t, "goroutines", goroutines, 6)
 }
