@@ -58,7 +58,7 @@ func (ha *harness) issueCredentials(ctx context.Context) error {
 		*secret = created.Secret
 	}
 	join, err := c.JoinTokens.Create(ctx, api.JoinTokenRequest{MaxUses: 10_000, ExpiresIn: job.DurationOf(24 * time.Hour), Grant: job.AgentGrant{Types: []string{
-		"work", "exec", "misbehave", callJobType, outputJobType, tickJobType, noopJobType, workflowJobType, callbackJobType, concurrencyLimitedType, rateLimitedType, orderedJobType,
+		"work", "exec", "misbehave", sagaJobType, "undo", callJobType, outputJobType, tickJobType, noopJobType, workflowJobType, callbackJobType, concurrencyLimitedType, rateLimitedType, orderedJobType,
 	}}})
 	if err != nil {
 		return fmt.Errorf("create a join token: %w", err)
