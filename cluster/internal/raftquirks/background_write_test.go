@@ -41,7 +41,7 @@ func (s *observedStore) SetUint64(key []byte, value uint64) error {
 // watchWrites returns the result of CommitNeedsFollower for the latest write of entries.
 func watchWrites(n *node) *atomic.Bool {
 	var needsFollower atomic.Bool
-	observe(n).onEntries = func(logs []*raft.Log) { needsFollower.Store(CommitNeedsFollower(n.Raft, "a", logs)) }
+	observe(n).onEntries = func(logs []*raft.Log) { needsFollower.Store(CommitNeedsFollower(n.running.Load(), "a", logs)) }
 	return &needsFollower
 }
 

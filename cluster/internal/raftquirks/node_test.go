@@ -2,6 +2,7 @@ package raftquirks
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,9 @@ type node struct {
 	*raft.Raft
 	store       *raft.InmemStore
 	local, peer *raft.InmemTransport
+
+	// running holds Raft for callbacks on its own goroutines.
+	running atomic.Pointer[raft.Raft]
 
 	// A test may replace these before it calls start.
 	conf      *raft.Config
@@ -56,6 +60,7 @@ func (n *node) start(t *testing.T) {
 	r, err := raft.NewRaft(n.conf, n.fsm, n.logs, n.stable, n.snapshots, n.transport)
 	must(t, err)
 	n.Raft = r
+	n.running.Store(r)
 	t.Cleanup(func() { must(t, r.Shutdown().Error()) })
 	synctest.Wait()
 }
