@@ -2,9 +2,14 @@
 
 .PHONY: build release test lint generate check test-long test-mutants bench
 
+# Go compiles every package again when these settings change. All targets use those of
+# scripts/check.sh, so that they share their entries in the build cache with each other and with CI.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+
 # Build ./orrery as a static binary.
 build:
-	CGO_ENABLED=0 go build -trimpath -o orrery .
+	go build -o orrery .
 
 # Build the archives, packages and SDKs in dist/. See docs/internals/releasing.md.
 release:
