@@ -2,6 +2,7 @@ package docsite
 
 import (
 	"html"
+	"io"
 	"io/fs"
 	"net/url"
 	"os"
@@ -160,15 +161,20 @@ func FuzzSearch(f *testing.F) {
 
 func TestIndexListsEveryPage(t *testing.T) {
 	s := realSite(t)
+	decisions, err := s.loadPage("decisions/README.md", io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	listed := map[string]bool{"": true}
-	for _, group := range s.nav {
+	for _, group := range slices.Concat(s.nav, decisions.linkGroups) {
 		for _, link := range group.links {
 			listed[link.name] = true
 		}
 	}
-	err := fs.WalkDir(os.DirFS("../../../docs"), ".", func(file string, _ fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS("../../../docs"), ".", func(file string, _ fs.DirEntry, err error) error {
 		if path.Ext(file) == ".md" && !listed[pagePath(file)] {
-			t.Errorf("docs/README.md has no list item that starts with a link to %s", file)
+			t.Errorf("neither docs/README.md nor docs/decisions/README.md has a list item that starts with a link to %s", file)
 		}
 		return err
 	})
