@@ -51,7 +51,13 @@ func TestDocumentationSite(t *testing.T) {
 				t.Errorf("%s is not served as Markdown", link[1])
 			}
 		}
-		for path, want := range map[string]string{"/docs/": "../docs", "/docs/llms.txt": "../llms.txt", "/docs/api/": "../../docs/api"} {
+		for path, want := range map[string]string{
+			"/docs/":                      "../docs",
+			"/docs/llms.txt":              "../llms.txt",
+			"/docs/api/":                  "../../docs/api",
+			"/docs/operations/windows":    "../../docs/operations/install#install-on-windows",
+			"/docs/operations/windows.md": "../../docs/operations/install.md",
+		} {
 			if got := a.get(path).wantStatus(302).header.Get("Location"); got != want {
 				t.Errorf("%s redirects to %q, want %q", path, got, want)
 			}

@@ -39,7 +39,7 @@ func TestNodeLossExpiresNoLease(t *testing.T) {
 }
 
 // BenchmarkFleetFailover fails if the machine is too slow for the fleet. It needs two idle cores, 6 GB
-// of memory and a limit of 20,000 open files. See docs/operations/scaling.md.
+// of memory and a limit of 20,000 open files. See docs/reference/capacity.md.
 func BenchmarkFleetFailover(b *testing.B) {
 	for _, victim := range []string{"follower", "leader"} {
 		b.Run(victim, func(b *testing.B) {

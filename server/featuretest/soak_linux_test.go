@@ -28,7 +28,6 @@ import (
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
-// The full-size run is described in docs/operations/disk-space.md.
 var (
 	soakDuration = flag.Duration("soak.duration", 10*time.Minute, "duration of TestSoak, which must reach the limit within the first three quarters")
 	soakRate     = flag.Int("soak.rate", 100, "jobs per second in TestSoak")

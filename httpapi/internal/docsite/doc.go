@@ -14,4 +14,5 @@
 //   - search.go: the index, ranking and snippets
 //   - terms.go and synonyms.txt: convert text to search terms
 //   - serve.go: pages, files, search results and the 404 page over HTTP
+//   - moved.go: the new addresses of pages that have moved
 package docsite

@@ -79,6 +79,10 @@ func (s *Site) Serve(x *rest.Exchange) error {
 		return writeBudgetedBody(x, http.StatusOK, s.layoutSearch(root, query, results))
 	}
 
+	if location, ok := movedPageURL(name); ok {
+		return redirect(x, root+location)
+	}
+
 	results, err := s.suggest(name)
 	if err != nil {
 		return err

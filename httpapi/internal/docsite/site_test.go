@@ -74,10 +74,10 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		"delayed job":            "guides/jobs",
 		"retries exhausted":      "guides/dead-letter-queue",
 		"prevent duplicate jobs": "guides/deduplication",
-		"systemd":                "operations/systemd",
+		"systemd":                "operations/install",
 		"prometheus":             "operations/prometheus",
-		"quorum":                 "operations/high-availability",
-		"high availability":      "operations/high-availability",
+		"quorum":                 "operations/production",
+		"high availability":      "operations/production",
 	} {
 		var got []string
 		for _, r := range mustSearch(t, s, query) {

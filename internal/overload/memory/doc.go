@@ -1,5 +1,5 @@
 // Package memory keeps a node within its memory limit. This comment summarizes the overload model.
-// docs/operations/memory.md describes it for operators, and ARCHITECTURE.md lists the checks in order.
+// docs/operations/production.md describes it for operators, and ARCHITECTURE.md lists the checks in order.
 //
 // An overloaded node rejects new work, finishes the work that it has accepted, and recovers by itself.
 // A request passes five kinds of limits:
