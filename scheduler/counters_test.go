@@ -55,7 +55,7 @@ func (h *harness) wantCount(owner model.Key, counter string, got, want int) {
 func (h *harness) checkAgentCounters(t *leaderTerm) {
 	attempts, inflightKiB := 0, 0
 	for key, a := range t.agents.byKey {
-		finishing, started, unackedKiB := 0, 0, 0
+		finishing, started, unreported, unackedKiB := 0, 0, 0, 0
 		for _, att := range a.attempts {
 			if att.slotFreed {
 				finishing++
@@ -63,11 +63,15 @@ func (h *harness) checkAgentCounters(t *leaderTerm) {
 			if att.startedAt != 0 {
 				started++
 			}
+			if att.heartbeatsUntilReported > 0 && !att.slotFreed {
+				unreported++
+			}
 			unackedKiB += att.unackedKiB
 		}
 		h.wantCount(key, "tentativeDispatches", a.tentativeDispatches, 0)
 		h.wantCount(key, "finishingAttempts", a.finishingAttempts, finishing)
 		h.wantCount(key, "startedAttempts", a.startedAttempts, started)
+		h.wantCount(key, "unreportedAttempts", a.unreportedAttempts, unreported)
 		h.wantCount(key, "unackedKiB", a.unackedKiB, unackedKiB)
 		h.checkShareCounters(a)
 		attempts, inflightKiB = attempts+len(a.attempts), inflightKiB+unackedKiB

@@ -285,6 +285,7 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	att := t.attempts.add(a, row)
 	att.phase = phaseUnsent
 	att.unsentJob = row
+	att.markUnreported()
 	if returnsUntilSlot := a.jobsBeyondSlots(); returnsUntilSlot > 0 {
 		att.startsAfterReturns = a.returnedAttempts + returnsUntilSlot
 		t.matcher.shares.markIfPrefetched(att)

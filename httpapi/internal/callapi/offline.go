@@ -102,7 +102,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 			}
 			ready = nil
 			calls.Go(func() {
-				if err := h.Caller.CallAgents(ctx, req, forward); err != nil {
+				if err := h.callAndCount(ctx, c, req, forward); err != nil {
 					cancel(err)
 				}
 			})

@@ -56,6 +56,23 @@ def placement(b: Bench, n: int) -> None:
         b.api.await_jobs(n)
 
 
+@case("http/placement-by-gauge", 300)
+def placement_by_gauge(b: Bench, n: int) -> None:
+    b.agent(count=3)
+    with b.timed():
+        b.api.submit(b.job(placement="highest disk_free_mb") for _ in range(n))
+        b.api.await_jobs(n)
+
+
+@case("http/least-loaded-calls", 100)
+def least_loaded_calls(b: Bench, n: int) -> None:
+    texts = [b.text() for _ in range(n)]
+    b.agent(count=3)
+    with b.timed():
+        calls = concurrently(lambda text: b.api.post("/call/echo?placement=least_loaded", text), texts)
+        expect([call["replies"][0]["result"] for call in calls], texts)
+
+
 @case("cli/rollout-and-exec", 2)
 def rollout(b: Bench, n: int) -> None:
     text = b.text()
