@@ -8,6 +8,7 @@ import (
 // movedPages maps the name of a page that no longer exists to the page or section that replaced it.
 // Released binaries and packages print some of these names, so an entry is never removed.
 var movedPages = map[string]string{
+	"operations/agent-enrollment":  "operations/security#enroll-agents",
 	"operations/audit-log":         "operations/access-control#read-the-audit-log",
 	"operations/channels":          "operations/alerts#set-up-a-channel",
 	"operations/disk-space":        "operations/production#limit-the-databases-size",
