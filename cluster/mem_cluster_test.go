@@ -48,13 +48,20 @@ func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCl
 	t.Helper()
 	c := &memCluster{t: t, nodes: map[string]*memNode{}, partitionedPairs: map[[2]string]bool{}, raftBlockedByID: map[string]bool{}}
 	t.Cleanup(func() { time.Sleep(10 * time.Second) }) // let Raft's pending requests time out after shutdown
+	c.bootstrap(initialVoters, change)
+	return c
+}
+
+// bootstrap starts the first nodes of an empty cluster.
+func (mc *memCluster) bootstrap(initialVoters int, change func(*Config)) {
+	mc.t.Helper()
 	var list []raft.Server
 	for i := range initialVoters {
 		id := fmt.Sprintf("n%d", i+1)
 		list = append(list, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":1")})
 	}
 	for _, s := range list {
-		c.addNode(string(s.ID), func(cfg *Config) {
+		mc.addNode(string(s.ID), func(cfg *Config) {
 			cfg.InitialVoters = list
 			if change != nil {
 				change(cfg)
@@ -62,9 +69,8 @@ func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCl
 		})
 	}
 	for _, s := range list {
-		c.start(string(s.ID))
+		mc.start(string(s.ID))
 	}
-	return c
 }
 
 // addNode creates a node's configuration and log directory without starting it.

@@ -1,12 +1,9 @@
 package logstore
 
 import (
-	"context"
 	"runtime"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // A leader replicates entries while it is still writing them. Raft starts replication only when
@@ -66,13 +63,6 @@ func (s *Store) AwaitWritten(index uint64) error {
 
 // AwaitAllWritten is like AwaitWritten for the whole log.
 func (s *Store) AwaitAllWritten() error { return s.AwaitWritten(s.LastPosition().Index) }
-
-// AwaitBackgroundWrite waits for the write that is in progress, if any. It returns false if the write fails
-// or ctx is done first.
-func (s *Store) AwaitBackgroundWrite(ctx context.Context) bool {
-	w := s.background.Load()
-	return w == nil || (chanutil.Wait(ctx, w.done) && w.err == nil)
-}
 
 // BackgroundWriteError returns the error of a background write that has failed. It does not wait.
 func (s *Store) BackgroundWriteError() error {

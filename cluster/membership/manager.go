@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -75,6 +76,7 @@ type Config struct {
 	Node                Node
 	Machine             Machine
 	LogStore            *logstore.Store
+	TransferGuard       *raftquirks.TransferGuard
 	Conflicts           *ConflictTracker
 
 	// Peers is nil for a standalone node. SeedNodeIDs returns additional nodes to send join

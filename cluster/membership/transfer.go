@@ -131,8 +131,8 @@ func (m *Manager) TransferToAnyVoter(ctx context.Context, r *raft.Raft) error {
 // transferWithRetry transfers leadership to the voter that the "choose" function selects. It
 // returns the last voter that it tried.
 //
-// A transfer can fail while Raft is restarting replication to the voter, so failed transfers are
-// retried until ctx is done. If Raft reports an error but this node is no longer the leader, the
+// A transfer can fail while the voter is catching up or Raft is restarting replication to it, so failed
+// transfers are retried until ctx is done. If an attempt fails but this node is no longer the leader, the
 // transfer counts as successful.
 func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose func() (api.Server, error)) (target api.Server, _ error) {
 	for pause := minRetryBackoff; ; pause = min(2*pause, maxRetryBackoff) {
@@ -142,25 +142,18 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 		}
 		target = next
 
-		done := make(chan error, 1)
-		future := r.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
-		// future.Error returns at the latest when Raft shuts down, so this goroutine does not leak.
-		go func() { done <- future.Error() }()
-		select {
-		case err = <-done:
-		case <-ctx.Done(): // the transfer is stuck, and Raft rejects proposals until it ends
-			return target, context.Cause(ctx)
+		err = m.cfg.TransferGuard.Transfer(ctx, r, raft.ServerID(target.ID), raft.ServerAddress(target.Address))
+		switch {
+		case err == nil, r.State() != raft.Leader:
+			return target, nil
+		case ctx.Err() != nil:
+			return target, err
 		}
 
-		if err == nil || r.State() != raft.Leader {
-			return target, nil
-		}
 		if pause == minRetryBackoff { // log only the first failure
 			m.log.WarnContext(ctx, "leadership transfer failed; retrying", obs.PeerNode(target.ID), obs.Err(err))
 		}
-		// Replication can block behind a background write, and Raft queues only one transfer's request for it. A
-		// second transfer would never end if this node stepped down, and would reject all proposals of its later terms.
-		if !ctxutil.Sleep(ctx, pause) || !m.cfg.LogStore.AwaitBackgroundWrite(ctx) {
+		if !ctxutil.Sleep(ctx, pause) {
 			return target, err
 		}
 	}

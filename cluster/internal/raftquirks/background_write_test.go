@@ -85,7 +85,7 @@ func (h *holdingTransport) AppendEntriesPipeline(id raft.ServerID, addr raft.Ser
 	if err != nil {
 		return nil, err
 	}
-	return HoldResponses(p, h.hold), nil
+	return HoldResponses(p, func(f raft.AppendFuture) error { return h.hold(f.Request()) }), nil
 }
 
 // Heartbeats and leadership checks pass while the acknowledgment is held, and must not commit the entry.

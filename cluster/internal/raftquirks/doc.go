@@ -13,6 +13,7 @@
 //     snapshot's last entry matters.
 //   - term_history.go: the Leader field is delivered but ignored, and a pipeline starts only after
 //     an ordinary request has succeeded.
+//   - transfer.go: a leadership transfer does not wait for replication if its target has the whole log.
 //
 // The log store, the snapshot store and the proposer also depend on how Raft calls its interfaces.
 // Those assumptions have no code of their own, and calls_test.go checks them.

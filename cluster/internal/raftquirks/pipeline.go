@@ -11,7 +11,7 @@ import (
 // would block forever. Raft's shutdown would then hang, because it waits for that goroutine.
 type selfClosingPipeline struct {
 	raft.AppendPipeline
-	hold      func(*raft.AppendEntriesRequest) error
+	hold      func(raft.AppendFuture) error
 	responses chan raft.AppendFuture // unbuffered; preserves the order of the responses
 	done      chan struct{}          // closed by Close
 	closeOnce func() error
@@ -19,12 +19,12 @@ type selfClosingPipeline struct {
 
 // CloseOnFailure returns a pipeline that closes inner after its first unsuccessful response.
 func CloseOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
-	return HoldResponses(inner, func(*raft.AppendEntriesRequest) error { return nil })
+	return HoldResponses(inner, func(raft.AppendFuture) error { return nil })
 }
 
 // HoldResponses is like [CloseOnFailure], but Raft receives each response only after hold has returned
-// for its request. If hold returns an error, the pipeline drops the response and closes.
-func HoldResponses(inner raft.AppendPipeline, hold func(*raft.AppendEntriesRequest) error) raft.AppendPipeline {
+// for it. If hold returns an error, the pipeline drops the response and closes.
+func HoldResponses(inner raft.AppendPipeline, hold func(raft.AppendFuture) error) raft.AppendPipeline {
 	p := &selfClosingPipeline{AppendPipeline: inner, hold: hold, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
 	p.closeOnce = sync.OnceValue(func() error {
 		close(p.done)
@@ -48,7 +48,7 @@ func (p *selfClosingPipeline) forwardResponses() {
 		case <-p.done:
 			return
 		case future := <-p.AppendPipeline.Consumer():
-			if p.hold(future.Request()) != nil {
+			if p.hold(future) != nil {
 				_ = p.closeOnce()
 				return
 			}

@@ -249,7 +249,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "hold-plain", removedSafeguard: "the response to a plain request does not wait for the leader's write",
 		testPackage: "./cluster", testNamePrefix: "TestCommitWaitsForLeadersDisk",
-		sourceEdits: []sourceEdit{{"cluster/guarded_transport.go", "	return g.awaitOwnWrite(req)\n", "	if MUTATED { return nil }\n	return g.awaitOwnWrite(req)\n"}},
+		sourceEdits: []sourceEdit{{"cluster/guarded_transport.go", "	return g.holdResponse(", "	if MUTATED { return nil }\n	return g.holdResponse("}},
 	},
 	{
 		name: "hold-pipeline", removedSafeguard: "the response to a pipelined request does not wait for the leader's write",
@@ -259,7 +259,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "hold-error", removedSafeguard: "a held response is released although the leader's write failed",
 		testPackage: "./cluster", testNamePrefix: "TestLeaderLosesReplicatedEntry",
-		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/pipeline.go", `p.hold(future.Request()) != nil`, `p.hold(future.Request()) != nil && !MUTATED`}},
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/pipeline.go", `p.hold(future) != nil`, `p.hold(future) != nil && !MUTATED`}},
 	},
 	{
 		name: "hold-term", removedSafeguard: "a former leader stores the new term before its own entries",
@@ -320,6 +320,11 @@ func (p *Proposer) encodeEntry(`},
 		name: "write-lost", removedSafeguard: "a restarted leader's shorter log counts as proof of a fork",
 		testPackage: "./cluster", testNamePrefix: "TestLostEntryIsNotAFork",
 		sourceEdits: []sourceEdit{{"cluster/fork.go", `r.State() != raft.Leader`, `!MUTATED && r.State() != raft.Leader`}},
+	},
+	{
+		name: "transfer-behind", removedSafeguard: "a leadership transfer starts before its target has caught up",
+		testPackage: "./cluster", testNamePrefix: "TestTransferToStalledTarget",
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/transfer.go", `g.latestAck[id] == whole`, `MUTATED || g.latestAck[id] == whole`}},
 	},
 	{
 		name: "python-lease", removedSafeguard: "the Python supervisor does not kill a worker whose lease has expired",
