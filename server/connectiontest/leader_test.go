@@ -2,6 +2,7 @@ package connectiontest
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"time"
 )
@@ -9,6 +10,9 @@ import (
 var leaderCases = []testCase{
 	{name: "dead leader", run: deadLeader},
 	{name: "frozen leader", run: frozenLeader},
+	{name: "leader loses its response", run: leaderLosesResponse},
+	{name: "leader without memory", run: leaderWithoutMemory},
+	{name: "leader with capital letters", run: leaderWithCapitalLetters, needsProcess: true},
 	{name: "stale leader hint", run: staleLeaderHint},
 	{name: "leader that only followers reach", run: firewalledLeader},
 	{name: "leader behind a balancer", run: leaderBehindBalancer},
@@ -70,6 +74,45 @@ func frozenLeader(s *scenario) {
 	if n := leader.firstTries("later", follower); n > 0 {
 		s.t.Errorf("%d later requests went to the frozen leader first, because the follower still names it", n)
 	}
+}
+
+func leaderLosesResponse(s *scenario) {
+	d, follower, leader := startOnLeader(s)
+	leader.setFault(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		forward(httptest.NewRecorder(), r)
+		reject(http.StatusBadGateway)(w, r, nil)
+	})
+	d.expect("stored", "")
+	s.expectOneRequestID(slices.Concat(leader.matching("stored"), follower.matching("stored")), 2)
+	s.expectJobCount(d.lastID)
+}
+
+// Each node has its own memory for requests, so a follower can still forward them.
+func leaderWithoutMemory(s *scenario) {
+	d, follower, leader := startOnLeader(s)
+	leader.setFault(problem(http.StatusTooManyRequests, "memory_full"))
+	s.expectDuration(d.expect("during", ""), 0, 1500*time.Millisecond)
+	for range 5 {
+		d.expect("later", "")
+	}
+	if n := leader.firstTries("later", follower); n > 0 {
+		s.t.Errorf("%d later requests went to the overloaded leader first", n)
+	}
+}
+
+// A client that normalizes its addresses must treat the header in the same way.
+func leaderWithCapitalLetters(s *scenario) {
+	follower, leader := s.newProxy(), s.newProxy()
+	url := leader.urlWithHost("LocalHost")
+	follower.setFault(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		w.Header().Set("Orrery-Leader", url)
+		forward(w, r)
+	})
+	d := s.start("client", follower.url()+","+url)
+	s.eventually("a check of the leader", func() bool {
+		d.expect("forwarded", "")
+		return len(leader.matching("/readyz")) > 0
+	})
 }
 
 func staleLeaderHint(s *scenario) {

@@ -71,7 +71,7 @@ func (c *Client) checkLeader(ctx context.Context, addr string) {
 	}
 }
 
-// leave stops preferring addr, which has failed or is silent.
+// leave stops preferring addr, which has failed, is silent or is overloaded.
 func (l *leaderPreference) leave(addr string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

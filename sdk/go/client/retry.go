@@ -275,7 +275,10 @@ func (rt *retrier) stopTrying() {
 // retryAddrIndex returns the next address, preferring one that has no try in flight.
 func (rt *retrier) retryAddrIndex() int64 {
 	last, addrCount := rt.latest.addrIndex, int64(len(rt.client.nodeAddrs))
-	if rt.retriesSameAddr {
+	switch {
+	case rt.retriesSameAddr && rt.request.isEnqueue:
+		return rt.client.currentAddrIndex.Load() // differs from last if that try preferred the leader
+	case rt.retriesSameAddr:
 		return last
 	}
 
@@ -384,7 +387,9 @@ func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 		rt.stopTrying()
 		return
 	case failure.Status == http.StatusTooManyRequests:
-		// Any other node would reject the request too, so wait instead of failing over.
+		// Another node would usually reject the request too, so wait instead of failing over. Only the leader
+		// is left, because all clients prefer it and can exhaust its memory for requests.
+		rt.client.leader.leave(rt.client.nodeAddrs[failed.addrIndex])
 		rt.hedgeAt = time.Time{}
 		delay = overloadDelay(failure.RetryAfter)
 	case failure.Status == http.StatusUnauthorized:

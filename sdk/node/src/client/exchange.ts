@@ -181,12 +181,18 @@ export class Exchange {
 		}
 	}
 
-	/** Retries the same address, because another node would respond in the same way. */
+	/**
+	 * Retries the same address, because another node would usually respond in the same way. Only the leader is left,
+	 * because all clients prefer it and can exhaust its memory for requests.
+	 */
 	#waitOutOverload(endpoint: Endpoint, error: OrreryError): void {
+		this.endpoints.leader.leave(endpoint);
+		const next = endpoint === this.plan.first ? this.endpoints.current : endpoint;
+
 		const requested = Math.max(error.retryAfter, 100);
 		clearTimeout(this.#retryTimer);
 		if (requested <= this.#timeForRetry()) {
-			this.#retryIn(requested * (1 + Math.random() / 2), endpoint);
+			this.#retryIn(requested * (1 + Math.random() / 2), next);
 		} else if (this.#pending.size === 0) {
 			throw error;
 		}

@@ -21,11 +21,12 @@ export class LeaderPreference {
 
 	/** Records the leader that a response names. An address that is not configured must never receive the token. */
 	recordHint({ response }: Reply): void {
-		const addr = response.headers["orrery-leader"];
-		if (addr === undefined || this.all.length === 1) {
+		const header = response.headers["orrery-leader"];
+		if (typeof header !== "string" || this.all.length === 1) {
 			return;
 		}
 
+		const addr = URL.parse(header)?.origin; // like a configured address, in lowercase and without a default port
 		this.#named = this.all.find((endpoint) => endpoint.addr === addr);
 		if (this.#ready !== this.#named) {
 			this.#ready = undefined;
@@ -41,7 +42,7 @@ export class LeaderPreference {
 		return this.#ready;
 	}
 
-	/** Stops preferring an endpoint that has failed or is silent. */
+	/** Stops preferring an endpoint that has failed, is silent or is overloaded. */
 	leave(endpoint: Endpoint): void {
 		if (endpoint === this.#named) {
 			this.#named = undefined;

@@ -40,7 +40,7 @@ class LeaderPreference:
             self.ready = index
 
     def leave(self, index: int) -> None:
-        """Stops preferring an address that has failed or is silent."""
+        """Stops preferring an address that has failed, is silent or is overloaded."""
         if index in (self._named, self.ready):
             self._named = self.ready = None
             self._next_check_at = time.monotonic() + _CHECK_INTERVAL

@@ -129,6 +129,7 @@ class Retries:
         if isinstance(error, Unauthorized) and self._config.token.get() != flight.token:
             self._retry_after(0)
         elif isinstance(error, Overloaded):  # nothing was stored, so any request can be resent
+            self._health.leader.leave(flight.index)  # all clients prefer it, and can exhaust its memory for requests
             self._hedge_times = []
             self._retry_after(max(error.retry_after, 0.1) * random.uniform(1, 1.25), final_if_late=True)
         elif self._can_fail_over(error, is_node_failure):
