@@ -64,6 +64,9 @@ func describeHelloError(hello *wire.Hello) string {
 	if problems := validate.Labels("labels", job.LabelsOf(hello.Labels)); len(problems) > 0 {
 		return problems[0].Pointer + " " + problems[0].Detail
 	}
+	if problem := job.ResourcesOf(hello.Resources).Validate(); problem != "" {
+		return "resources " + problem
+	}
 	if problem := describeCapabilitiesError(hello.Capabilities); problem != "" {
 		return problem
 	}

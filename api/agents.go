@@ -46,12 +46,25 @@ type AgentLoad struct {
 	Backoff *AgentBackoff `json:"backoff,omitempty"`
 	// Handlers lists the handlers that are not ready.
 	Handlers []HandlerStatus `json:"handlers,omitempty"`
+	// Resources holds the use of each resource that the agent declares, ordered by name.
+	Resources []ResourceUsage `json:"resources,omitempty"`
 	// LastHeartbeat is the time of the last heartbeat, according to the leader's clock.
 	LastHeartbeat job.Time `json:"last_heartbeat,omitempty,omitzero"`
 	// Gauges holds the gauge values that the agent reported in its last heartbeat.
 	//
 	// On a node, it is nil only if the current leader has not received a heartbeat yet.
 	Gauges map[string]float64 `json:"gauges,omitempty"`
+}
+
+// ResourceUsage is the use of one of an agent's resources.
+type ResourceUsage struct {
+	Name string `json:"name" example:"gpu"`
+	// Units is the number of units that the agent has.
+	Units int `json:"units"`
+	// Used is the number of units that the agent's attempts take.
+	Used int `json:"used"`
+	// Held is the number of free units that are kept for a waiting job, which needs more than are free.
+	Held int `json:"held"`
 }
 
 // HandlerStatus is the result of an agent's probe of one of its handlers.

@@ -76,6 +76,7 @@ const (
 	HealthReasonAgentsCordoned    = "agents_cordoned"
 	HealthReasonSelectorInvalid   = "selector_invalid"
 	HealthReasonSelectorUnmatched = "selector_unmatched"
+	HealthReasonResourcesExceeded = "resources_exceeded"
 	HealthReasonVersionGone       = "version_gone"
 	HealthReasonAttemptsExhausted = "attempts_exhausted"
 	HealthReasonSlotsHung         = "slots_hung"
@@ -116,7 +117,7 @@ type Condition struct {
 	Severity string `json:"severity" enum:"info,warning,critical"`
 	// Reason is why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old, jobs_expired, schedule_blocked and failure_rate.
 	// Absent if it is unknown, or if a summary's conditions have different reasons.
-	Reason string `json:"reason,omitempty" enum:"no_handler,agents_offline,agents_cordoned,selector_invalid,selector_unmatched,version_gone,attempts_exhausted,slots_hung,paused"`
+	Reason string `json:"reason,omitempty" enum:"no_handler,agents_offline,agents_cordoned,selector_invalid,selector_unmatched,resources_exceeded,version_gone,attempts_exhausted,slots_hung,paused"`
 	// Cause is what is wrong.
 	Cause string `json:"cause"`
 	// Fix is what to do about it.
@@ -168,6 +169,8 @@ type Condition struct {
 	PinnedVersion string `json:"pinned_version,omitempty"`
 	// For the reason selector_unmatched: the jobs' selector, shortened to 100 characters.
 	Selector string `json:"selector,omitempty"`
+	// For the reason resources_exceeded: the resources that the jobs need, such as gpu=8.
+	Resources string `json:"resources,omitempty"`
 	// For disk_low: the node's free disk space.
 	DiskFreeBytes int64 `json:"disk_free_bytes,omitempty"`
 	// For certificate_expiring: when the certificate expires.

@@ -119,6 +119,8 @@ const (
 	ReasonFairnessWait ReasonKind = "others_turn"
 	// ReasonNoAgent means that no connected agent matches the job's type, queue and selector.
 	ReasonNoAgent ReasonKind = "no_agent"
+	// ReasonResourcesExceeded means that the job needs more of a resource than any matching agent has.
+	ReasonResourcesExceeded ReasonKind = "resources_exceeded"
 	// ReasonVersionGone means that no connected agent has the handler version that the job is pinned to.
 	ReasonVersionGone ReasonKind = "version_gone"
 	// ReasonInvalidSelector means that the job was stored with a selector that this version of Orrery
@@ -132,4 +134,5 @@ const (
 	ReasonAgentNotReady  ReasonKind = "handler_not_ready"
 	ReasonAgentRejected  ReasonKind = "agent_rejected"
 	ReasonAgentBusy      ReasonKind = "agent_busy"
+	ReasonResourcesBusy  ReasonKind = "resources_busy"
 )

@@ -130,6 +130,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"duration", jobDurationText(j, now),
 		"agent", j.Agent,
 		"pinned version", j.PinnedVersion,
+		"resources", j.Resources.String(),
 		"timeout", output.DurationOrEmpty(j.Timeout),
 		"lease", output.DurationOrEmpty(j.Lease),
 		"expires", output.FormatTimestampWithAge(j.ExpiresAt, now),

@@ -137,6 +137,7 @@ func typeDefaultsText(defaults *job.Defaults) string {
 	}
 	add("requires", defaults.Requires != "", defaults.Requires)
 	add("placement", defaults.Placement != "", defaults.Placement)
+	add("resources", len(defaults.Resources) > 0, defaults.Resources)
 	add("on_failure", defaults.OnFailure != "", defaults.OnFailure)
 	fairnessKey := cmp.Or(defaults.FairnessKey, defaults.FairnessKeyFrom)
 	add("fairness_key", fairnessKey != "", fairnessKey)

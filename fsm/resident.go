@@ -169,7 +169,7 @@ func growsResidentRows(set *tables.Set, item *command.Item) (grows bool) {
 // declaredAgentBytes returns the size of what an agent declares about itself. It omits the fields that
 // change whenever an agent reconnects, so that reconnecting does not count as growth.
 func declaredAgentBytes(a *model.Agent) int {
-	return (&model.Agent{Labels: a.Labels, Capabilities: a.Capabilities, Queues: a.Queues}).Msgsize()
+	return (&model.Agent{Labels: a.Labels, Capabilities: a.Capabilities, Queues: a.Queues, Resources: a.Resources}).Msgsize()
 }
 
 // declaredScheduleBytes returns the size of a schedule's definition. It omits the fields that depend on

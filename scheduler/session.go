@@ -319,6 +319,7 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 		Capabilities: hello.Capabilities,
 		Queues:       queues,
 		Slots:        max(1, hello.Slots),
+		Resources:    job.ResourcesOf(hello.Resources).Positive(),
 		Version:      hello.AgentVersion,
 		TrustedCAs:   hello.TrustedCAs,
 		Identity:     env.Identity,

@@ -47,7 +47,10 @@ func (c *StartOperation) MinSchemaVersion() int {
 	if hasTerm("error") {
 		return gate.ErrorFilter
 	}
-	return orderingVersionIf(hasTerm("ordering_key"))
+	if hasTerm("ordering_key") {
+		return gate.OrderingKeys
+	}
+	return 0
 }
 
 // AdvanceOperation processes the next group of jobs in a bulk operation. It changes the jobs and

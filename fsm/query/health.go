@@ -59,16 +59,17 @@ func (rd *Reader) PendingTypes(ctx context.Context, queue model.Key) iter.Seq2[s
 	}
 }
 
-// PendingGroup describes pending jobs that have the same agent selector and pinned version.
+// PendingGroup describes pending jobs that have the same agent selector, pinned version and resources.
 type PendingGroup struct {
 	Selector, PinnedVersion string
+	Resources               job.Resources
 	Count                   int64
 	// Job is the job that has waited longest, and ReadyAt is when it became ready or was resumed.
 	Job     job.ID
 	ReadyAt job.Time
 }
 
-// FirstPendingJobs groups the sampleSize earliest submitted pending jobs of a queue and type by their selector and pin.
+// FirstPendingJobs groups the sampleSize earliest submitted pending jobs of a queue and type by their demands on an agent.
 // The group that has waited longest comes first.
 func (rd *Reader) FirstPendingJobs(
 	ctx context.Context, queue model.Key, jobType string, sampleSize int,
@@ -86,12 +87,14 @@ func (rd *Reader) FirstPendingJobs(
 		}
 
 		i := slices.IndexFunc(groups, func(g PendingGroup) bool {
-			return g.Selector == constraints.AgentSelector && g.PinnedVersion == constraints.PinnedVersion
+			return g.Selector == constraints.AgentSelector && g.PinnedVersion == constraints.PinnedVersion &&
+				slices.Equal(g.Resources, constraints.Resources)
 		})
 		if i < 0 {
 			i = len(groups)
 			groups = append(groups, PendingGroup{
 				Selector:      constraints.AgentSelector,
+				Resources:     constraints.Resources,
 				PinnedVersion: constraints.PinnedVersion,
 				ReadyAt:       record.NeverReadyTime,
 			})

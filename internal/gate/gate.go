@@ -54,6 +54,8 @@ const (
 	EnrollmentKeys = 3
 	// ErrorFilter adds the term error to the filter of a bulk operation.
 	ErrorFilter = 3
+	// Resources adds named resources to jobs, templates, job types and agents.
+	Resources = 3
 	// Sagas adds saga blocks and their rollbacks.
 	Sagas = 3
 	// StepBuilds stores the build of the handler that last recorded a step of a job.

@@ -34,6 +34,8 @@ type Agent struct {
 	Queues []string `json:"queues" msg:"q"`
 	// Slots is the number of jobs that the agent can run concurrently.
 	Slots int `json:"slots" msg:"s"`
+	// Resources holds the number of units that the agent has of each named resource.
+	Resources job.Resources `json:"resources,omitempty" msg:"rsc,omitzero"`
 	// Version is the version of the agent's program.
 	Version string `json:"version,omitempty" msg:"v,omitempty"`
 	// System is the operating system and architecture that the agent reports, such as "linux/amd64".

@@ -12,8 +12,8 @@ import (
 func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(27)
-	var zb0001Mask uint32 /* 27 bits */
+	zb0001Len := uint32(28)
+	var zb0001Mask uint32 /* 28 bits */
 	_ = zb0001Mask
 	if z.GeneratedID == false {
 		zb0001Len--
@@ -27,61 +27,65 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Version == "" {
+	if z.Resources.IsZero() {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.System == "" {
+	if z.Version == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Address == "" {
+	if z.System == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Identity == "" {
+	if z.Address == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if len(z.TrustedCAs) == 0 {
+	if z.Identity == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Session == "" {
+	if len(z.TrustedCAs) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x4000
 	}
-	if z.Process == "" {
+	if z.Session == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Node == "" {
+	if z.Process == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.SessionLogIndex == 0 {
+	if z.Node == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Cordoned == nil {
+	if z.SessionLogIndex == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000
+		zb0001Mask |= 0x80000
 	}
-	if z.PinnedOnly == false {
+	if z.Cordoned == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.PendingStop == nil {
+	if z.PinnedOnly == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if len(z.History) == 0 {
+	if z.PendingStop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
+	if len(z.History) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
+	}
 	if z.DisconnectedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000000
+		zb0001Mask |= 0x8000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -136,26 +140,35 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x73)
 		o = msgp.AppendInt(o, z.Slots)
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "rsc"
+			o = append(o, 0xa3, 0x72, 0x73, 0x63)
+			o, err = (*jobcodec.Resources)(&z.Resources).MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Resources")
+				return
+			}
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendString(o, z.Version)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "sy"
 			o = append(o, 0xa2, 0x73, 0x79)
 			o = msgp.AppendString(o, z.System)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ad"
 			o = append(o, 0xa2, 0x61, 0x64)
 			o = msgp.AppendString(o, z.Address)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "idn"
 			o = append(o, 0xa3, 0x69, 0x64, 0x6e)
 			o = msgp.AppendString(o, z.Identity)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "tc"
 			o = append(o, 0xa2, 0x74, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.TrustedCAs)))
@@ -166,22 +179,22 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "st"
 		o = append(o, 0xa2, 0x73, 0x74)
 		o = msgp.AppendUint8(o, uint8(z.Status))
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendString(o, z.Session)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "pr"
 			o = append(o, 0xa2, 0x70, 0x72)
 			o = msgp.AppendString(o, z.Process)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "no"
 			o = append(o, 0xa2, 0x6e, 0x6f)
 			o = msgp.AppendString(o, z.Node)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.SessionLogIndex)
@@ -193,7 +206,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "ServerLabels")
 			return
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Cordoned == nil {
@@ -206,12 +219,12 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "po"
 			o = append(o, 0xa2, 0x70, 0x6f)
 			o = msgp.AppendBool(o, z.PinnedOnly)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "or"
 			o = append(o, 0xa2, 0x6f, 0x72)
 			if z.PendingStop == nil {
@@ -224,7 +237,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "hi"
 			o = append(o, 0xa2, 0x68, 0x69)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.History)))
@@ -242,7 +255,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.ConnectedAt))
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "da"
 			o = append(o, 0xa2, 0x64, 0x61)
 			o = msgp.AppendInt64(o, int64(z.DisconnectedAt))
@@ -347,6 +360,12 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Slots, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Slots")
+				return
+			}
+		case "rsc":
+			bts, err = (*jobcodec.Resources)(&z.Resources).UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Resources")
 				return
 			}
 		case "v":
@@ -543,7 +562,7 @@ func (z *Agent) Msgsize() (s int) {
 	for za0002 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0002])
 	}
-	s += 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Version) + 3 + msgp.StringPrefixSize + len(z.System) + 3 + msgp.StringPrefixSize + len(z.Address) + 4 + msgp.StringPrefixSize + len(z.Identity) + 3 + msgp.ArrayHeaderSize
+	s += 2 + msgp.IntSize + 4 + (*jobcodec.Resources)(&z.Resources).Msgsize() + 2 + msgp.StringPrefixSize + len(z.Version) + 3 + msgp.StringPrefixSize + len(z.System) + 3 + msgp.StringPrefixSize + len(z.Address) + 4 + msgp.StringPrefixSize + len(z.Identity) + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.TrustedCAs {
 		s += msgp.StringPrefixSize + len(z.TrustedCAs[za0003])
 	}

@@ -22,6 +22,8 @@ type Constraints struct {
 	// Placement is the strategy for choosing among the eligible agents. "" chooses the least
 	// loaded.
 	Placement string `msg:"p,omitempty"`
+	// Resources are those of which the job needs any units.
+	Resources job.Resources `msg:"rs,omitzero"`
 	// DisplacementScope is a copy of Spec.DisplacementScope.
 	DisplacementScope string `msg:"d,omitempty"`
 	// RestoresAgent is a copy of Spec.RestoresAgent.
@@ -41,7 +43,8 @@ type ConstraintKey string
 func ConstraintKeyOf(s *Spec) ConstraintKey { return constraintKey(s, "", nil) }
 
 func constraintKey(s *Spec, pinnedVersion string, lockHolders []job.ID) ConstraintKey {
-	anyAgent := s.Requires == "" && s.Placement == "" && pinnedVersion == ""
+	resources := s.Resources.Positive()
+	anyAgent := s.Requires == "" && s.Placement == "" && resources == nil && pinnedVersion == ""
 	if anyAgent && !s.HasLimitKeys() {
 		return ""
 	}
@@ -52,6 +55,7 @@ func constraintKey(s *Spec, pinnedVersion string, lockHolders []job.ID) Constrai
 		FairnessKey:       s.FairnessKey,
 		AgentSelector:     s.Requires,
 		Placement:         s.Placement,
+		Resources:         resources,
 		DisplacementScope: s.DisplacementScope,
 		RestoresAgent:     s.RestoresAgent,
 		PinnedVersion:     pinnedVersion,

@@ -12,8 +12,8 @@ import (
 func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if len(z.Concurrency) == 0 {
 		zb0001Len--
@@ -35,21 +35,25 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.DisplacementScope == "" {
+	if z.Resources.IsZero() {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.RestoresAgent == "" {
+	if z.DisplacementScope == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.PinnedVersion == "" {
+	if z.RestoresAgent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if len(z.LockHolders) == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if len(z.LockHolders) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -96,21 +100,30 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Placement)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "rs"
+			o = append(o, 0xa2, 0x72, 0x73)
+			o, err = (*jobcodec.Resources)(&z.Resources).MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Resources")
+				return
+			}
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendString(o, z.DisplacementScope)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendString(o, z.RestoresAgent)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.LockHolders)))
@@ -196,6 +209,12 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Placement")
 				return
 			}
+		case "rs":
+			bts, err = (*jobcodec.Resources)(&z.Resources).UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Resources")
+				return
+			}
 		case "d":
 			z.DisplacementScope, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -259,6 +278,6 @@ func (z *Constraints) Msgsize() (s int) {
 	for za0002 := range z.Rate {
 		s += (*jobcodec.Rate)(&z.Rate[za0002]).Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion) + 2 + msgp.ArrayHeaderSize + (len(z.LockHolders) * (msgp.Int64Size))
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 3 + (*jobcodec.Resources)(&z.Resources).Msgsize() + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion) + 2 + msgp.ArrayHeaderSize + (len(z.LockHolders) * (msgp.Int64Size))
 	return
 }

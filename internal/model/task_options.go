@@ -28,6 +28,7 @@ var taskOptions = []struct {
 	}},
 	{OptionSet(FieldRequires), "requires", func(to, from *Template) { to.Requires = from.Requires }},
 	{OptionSet(FieldPlacement), "placement", func(to, from *Template) { to.Placement = from.Placement }},
+	{OptionResources, "resources", func(to, from *Template) { to.Resources = from.Resources }},
 	{OptionOnFailure, "on_failure", func(to, from *Template) { to.OnFailure = from.OnFailure }},
 	{OptionRetention, "retention", func(to, from *Template) { to.Retention = from.Retention }},
 	{OptionSecrets, "secrets", func(to, from *Template) { to.Secrets = from.Secrets }},
@@ -142,7 +143,8 @@ func OptionsLeftToTask(t *Template, defaults *job.Defaults) OptionSet {
 // OptionsFromType returns the options that a job takes from the defaults of its type, which may be nil.
 func OptionsFromType(t *Template, defaults *job.Defaults) OptionSet {
 	return OptionSet(t.OmittedFields&fieldsWithDefault(defaults)) |
-		bitIf(DefaultsAreOrdered(defaults) && inheritsOrdering(&t.Spec, t.OmittedFields), OptionOrdering)
+		bitIf(DefaultsAreOrdered(defaults) && inheritsOrdering(&t.Spec, t.OmittedFields), OptionOrdering) |
+		bitIf(inheritsResources(&t.Spec, defaults), OptionResources)
 }
 
 // DeclarationKey returns the key of the declaration that applies to t, which is that of the queue that its job
@@ -212,7 +214,7 @@ func (s *Spec) sharesTaskOptions(other *Spec, options OptionSet) bool {
 // WithLimitsOf returns s with those limits of an existing job that both have left to their task, if s repeats that
 // job's payload. The task's declaration may have changed between the two submissions.
 func (s *Spec) WithLimitsOf(existing *Spec) *Spec {
-	const limits = OptionSet(FieldConcurrency | FieldRate | FieldFairness | FieldRequires | FieldPlacement)
+	const limits = OptionSet(FieldConcurrency|FieldRate|FieldFairness|FieldRequires|FieldPlacement) | OptionResources
 	shared := limits & (s.FromTask | s.Unset) & (existing.FromTask | existing.Unset)
 	samePayload := bytes.Equal(s.Payload, existing.Payload) && bytes.Equal(s.PayloadBytes, existing.PayloadBytes)
 	if !s.sharesTaskOptions(existing, shared) || !samePayload {

@@ -9,7 +9,7 @@ import (
 
 func TestTemplateInheritsTypeLimits(t *testing.T) {
 	all := FieldConcurrency | FieldRate | FieldFairness
-	const withoutTypeDefault = OptionRetention | OptionSecrets | OptionMetadata | OptionExpiry
+	const withoutTypeDefault = OptionRetention | OptionSecrets | OptionMetadata | OptionExpiry | OptionResources
 	d := &job.Defaults{
 		Concurrency:     []job.Concurrency{{KeyFrom: "a", Limit: 3}, {Key: "plain", Limit: 4}, {KeyFrom: "new", Limit: 5}},
 		Rate:            []job.Rate{{KeyFrom: "a", N: 1, Per: job.Second}},

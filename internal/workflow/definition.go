@@ -22,8 +22,8 @@ type Definition struct {
 	RunAs string
 	// UsesOrdering is true if a step or the defaults have an ordering option, which cluster version 1 lacks.
 	UsesOrdering bool
-	// UsesWithout is the same for the option "without", which cluster version 2 lacks.
-	UsesWithout bool
+	// UsesVersion3Options is the same for the options "without" and "resources", which cluster version 2 lacks.
+	UsesVersion3Options bool
 
 	inputSchema            *compiledSchema
 	outputTemplate         *template

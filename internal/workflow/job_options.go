@@ -70,13 +70,14 @@ var alternativeOptions = map[string]string{
 	"ordering_key_from": "ordering_key",
 }
 
-// noteOrdering sets Definition.UsesOrdering and UsesWithout if the job options in n, which may be nil, include those options.
+// noteOrdering sets Definition.UsesOrdering and UsesVersion3Options if the job options in n, which may be nil,
+// include those options.
 func (p *parser) noteOrdering(n *yaml.Node) {
 	if mappingValue(n, "ordering_key") != nil || mappingValue(n, "ordering_key_from") != nil {
 		p.rootDef.UsesOrdering = true
 	}
-	if mappingValue(n, "without") != nil {
-		p.rootDef.UsesWithout = true
+	if mappingValue(n, "without") != nil || mappingValue(n, "resources") != nil {
+		p.rootDef.UsesVersion3Options = true
 	}
 }
 

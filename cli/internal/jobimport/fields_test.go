@@ -37,6 +37,7 @@ var preserved = map[string]string{
 	"OrderingKey":    `"ordering_key":"o"`,
 	"Requires":       `"requires":"env=prod"`,
 	"Placement":      `"placement":"pack"`,
+	"Resources":      `"resources":{"gpu":2}`,
 	"Unique":         `"unique":{"by":["queue"],"on_conflict":"reject"}`,
 	"Secrets":        `"secrets":["s"]`,
 	"OnFailure":      `"on_failure":"cleanup"`,

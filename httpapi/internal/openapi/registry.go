@@ -38,6 +38,7 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 		reflect.TypeFor[job.Duration]():   reflect.TypeFor[rest.DurationSchema](),
 		reflect.TypeFor[job.ActionKind](): reflect.TypeFor[actionKindSchema](),
 		reflect.TypeFor[job.Labels]():     reflect.TypeFor[rest.LabelsSchema](),
+		reflect.TypeFor[job.Resources]():  reflect.TypeFor[map[string]int](),
 
 		reflect.TypeFor[time.Time]():           reflect.TypeFor[rest.TimestampSchema](),
 		reflect.TypeFor[time.Duration]():       reflect.TypeFor[rest.DurationSchema](),

@@ -27,7 +27,7 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 
 	isEdited := func(name string) bool { return !rest.SameJSON(before.Template[name], after.Template[name]) }
 	if after.Template != nil {
-		inherited := old.Template.OmittedFields &^ submission.DefaultFieldsWhere(isEdited)
+		inherited := old.Template.InheritedFields() &^ submission.DefaultFieldsWhere(isEdited)
 		if isEdited("type") {
 			inherited &= model.FieldMaxAttempts // the former type's default must not make a command repeat
 		}

@@ -93,7 +93,7 @@ func applySchedulePatch(old *model.ScheduleSpec, patch []byte, replace []string)
 		return nil, err
 	}
 	// Remove the values that the template inherited from its job type, or decoding would make them explicit.
-	removeInherited := submission.PatchRemovingInheritedFields(old.Template.OmittedFields)
+	removeInherited := submission.PatchRemovingInheritedFields(old.Template.InheritedFields())
 	current := job.JSON(encoded.Bytes()).MergePatch(removeInherited)
 
 	merged := current.MergePatch(patch)

@@ -59,7 +59,7 @@ func (h *Handler) scheduleView(
 		NextAt:   row.Next,
 		Overdue:  health.IsOverdue(h.Machine, row, now),
 	}
-	view.Inherited = submission.DefaultFieldNames(row.Template.OmittedFields)
+	view.Inherited = submission.DefaultFieldNames(row.Template.InheritedFields())
 	view.Failing = isFailing(row)
 	view.Command = textutil.Truncate(commandOf(row), job.MaxDescriptionBytes)
 	view.Host = h.hostOf(effective)

@@ -145,7 +145,7 @@ func (s *Submission) Template() model.Template {
 		ExpiresIn:       s.expiresIn,
 		FairnessKeyFrom: s.fairnessKeyFrom,
 		Without:         s.without,
-		OmittedFields:   s.fieldsInheritedFromType(),
+		OmittedFields:   s.fieldsInheritedFromType() &^ model.FieldResources,
 	}
 }
 

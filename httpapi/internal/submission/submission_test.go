@@ -121,7 +121,7 @@ func TestSubmissionFields(t *testing.T) {
 		reflect.TypeFor[string](): `"x"`, reflect.TypeFor[int](): `1`, reflect.TypeFor[job.Duration](): `"1h"`, reflect.TypeFor[job.Time](): `"2100-01-01T00:00:00Z"`, reflect.TypeFor[job.JSON](): `{}`,
 		reflect.TypeFor[[]byte](): `"AA=="`, reflect.TypeFor[[]string](): `["delay"]`, reflect.TypeFor[job.Labels](): `{"k":"v"}`, reflect.TypeFor[job.Retry](): `{"initial":"1s"}`, reflect.TypeFor[job.ID](): `1`,
 		reflect.TypeFor[*model.Unique](): `true`, reflect.TypeFor[*job.Debounce](): `{"wait":"1s"}`, reflect.TypeFor[*job.Collect](): `{"wait":"1s"}`, reflect.TypeFor[*job.DependsOn](): `[1]`,
-		reflect.TypeFor[[]job.Concurrency](): `[{"key":"k"}]`, reflect.TypeFor[[]job.Rate](): `[{"key":"k"}]`,
+		reflect.TypeFor[[]job.Concurrency](): `[{"key":"k"}]`, reflect.TypeFor[[]job.Rate](): `[{"key":"k"}]`, reflect.TypeFor[job.Resources](): `{"gpu":1}`,
 	}
 	for i := range submissionFields {
 		f := &submissionFields[i]

@@ -322,7 +322,7 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 			return nil, err
 		}
 	}
-	if def.UsesWithout {
+	if def.UsesVersion3Options {
 		if err := h.CheckCommandSupported(x.Context(), new(command.SetDeclarations)); err != nil {
 			return nil, err
 		}

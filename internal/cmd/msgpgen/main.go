@@ -121,13 +121,17 @@ func writeMethods(ctx context.Context, root, source, output string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(output, []byte(rewriteOmitEmpty(string(code))), 0o600)
+	fixed := zeroCheckPattern.ReplaceAllString(rewriteOmitEmpty(string(code)), "if $1")
+	return os.WriteFile(output, []byte(fixed), 0o600)
 }
 
 var (
 	// omitCheckPattern matches the nil check with which a generated encoder decides to omit a
 	// pointer, slice or map field.
 	omitCheckPattern = regexp.MustCompile(`if (\S+) == nil( \{\s+zb\d+Len--)`)
+	// zeroCheckPattern matches the check that msgp generates, with a stray "&", for an omitzero field whose type
+	// has a mirror. A list of package job needs omitzero, because msgp ignores omitempty on it.
+	zeroCheckPattern = regexp.MustCompile(`if &(\S+\.IsZero\(\))`)
 	// pointerCheckPattern matches a nil check that msgp generates only for pointers. It is used to
 	// distinguish pointer fields from slice and map fields.
 	pointerCheckPattern = regexp.MustCompile(`if (\S+) == nil \{\s+o = msgp\.AppendNil\(o\)`)

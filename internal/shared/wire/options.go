@@ -37,4 +37,5 @@ var OptionBits = map[string]uint32{
 	"unique":            262144,
 	"debounce":          524288,
 	"collect":           1048576,
+	"resources":         4194304,
 }

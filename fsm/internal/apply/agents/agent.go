@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -51,6 +52,9 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 
 	next := c.Agent
 	next.SessionLogIndex = a.Index
+	if a.SchemaVersion < gate.Resources {
+		next.Resources = nil // an older node skips the field when it decodes the command
+	}
 	model.CopyAgentOperatorSettings(&next, entry.CopyOrZero(old)) // discard any operator settings in the command
 	event := job.AgentConnected
 	isNewSession := old == nil || old.Session != next.Session

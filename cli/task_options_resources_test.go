@@ -1,0 +1,3 @@
+package cli
+
+func init() { optionCases["resources"] = optionCase{`{"gpu":2}`, "resources", `"gpu":2`} }
