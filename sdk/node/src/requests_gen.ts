@@ -456,6 +456,10 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m
@@ -571,6 +575,10 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m
@@ -821,6 +829,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "queue": "json",
         "rate": "Rate",
         "requires": "json",
+        "resources": "json",
         "retention": "duration",
         "retry": "RetryPolicy",
         "secrets": "json",
@@ -857,6 +866,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "queue": "json",
         "rate": "Rate",
         "requires": "json",
+        "resources": "json",
         "retention": "duration",
         "retry": "RetryPolicy",
         "runAt": "time",

@@ -84,6 +84,10 @@ export interface components {
             pinnedOnly?: boolean;
             /** @description Lists the queues from which the agent receives jobs. */
             queues: string[];
+            /** @description The number of units that the agent has of each named resource. */
+            resources?: {
+                [key: string]: number;
+            };
             /** @description The labels that operators set, even while the agent is offline. They override the agent's own labels. */
             serverLabels?: {
                 [key: string]: string;
@@ -170,6 +174,8 @@ export interface components {
              */
             lastHeartbeat?: string;
             node?: string;
+            /** @description The use of each resource that the agent declares, ordered by name. */
+            resources?: components["schemas"]["ResourceUsage"][];
             session?: string;
             /**
              * Format: date-time
@@ -1113,6 +1119,10 @@ export interface components {
             readyAt?: string;
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. */
+            resources?: {
+                [key: string]: number;
+            };
             /** @description The value that the handler returned. */
             result?: unknown;
             /** @description The binary data that the handler returned, base64-encoded. */
@@ -1764,6 +1774,25 @@ export interface components {
             subject?: components["schemas"]["Subject"];
             /** @description The whole sentence. */
             text: string;
+        };
+        ResourceUsage: {
+            /**
+             * Format: int64
+             * @description The number of free units that are kept for a waiting job, which needs more than are free.
+             */
+            held: number;
+            /** @example gpu */
+            name: string;
+            /**
+             * Format: int64
+             * @description The number of units that the agent has.
+             */
+            units: number;
+            /**
+             * Format: int64
+             * @description The number of units that the agent's attempts take.
+             */
+            used: number;
         };
         Retention: {
             /**
@@ -2824,6 +2853,10 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m

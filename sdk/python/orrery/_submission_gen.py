@@ -236,6 +236,10 @@ class ScheduleTemplate(TypedDict, total=False):
     requires: str
     """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
     GET /v1/agents."""
+    resources: Mapping[str, int]
+    """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
+    runs only on an agent that declares them. To override the resources of the job's type or task with
+    none, ask for zero units."""
     retention: timedelta | str
     """How long the job is kept after it finishes."""
     retry: RetryPolicy
@@ -395,6 +399,10 @@ class JobOptions(TypedDict, total=False):
     requires: str | None
     """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
     GET /v1/agents."""
+    resources: Mapping[str, int] | None
+    """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
+    runs only on an agent that declares them. To override the resources of the job's type or task with
+    none, ask for zero units."""
     retention: Duration | str | None
     """How long the job is kept after it finishes."""
     retry: RetryPolicy | None
@@ -483,6 +491,10 @@ class SubmissionOptions:
     requires: str | None = None
     """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
     GET /v1/agents."""
+    resources: Mapping[str, int] | None = None
+    """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
+    runs only on an agent that declares them. To override the resources of the job's type or task with
+    none, ask for zero units."""
     retention: Duration | str | None = None
     """How long the job is kept after it finishes."""
     retry: RetryPolicy | None = None

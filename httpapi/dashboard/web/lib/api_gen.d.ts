@@ -88,6 +88,10 @@ export interface components {
             pinned_only?: boolean;
             /** @description Lists the queues from which the agent receives jobs. */
             queues: string[];
+            /** @description The number of units that the agent has of each named resource. */
+            resources?: {
+                [key: string]: number;
+            };
             /** @description The labels that operators set, even while the agent is offline. They override the agent's own labels. */
             server_labels?: {
                 [key: string]: string;
@@ -259,6 +263,8 @@ export interface components {
              */
             last_heartbeat?: string;
             node?: string;
+            /** @description The use of each resource that the agent declares, ordered by name. */
+            resources?: components["schemas"]["ResourceUsage"][];
             session?: string;
             /**
              * Format: date-time
@@ -1617,7 +1623,9 @@ export interface components {
              * @description Why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old, jobs_expired, schedule_blocked and failure_rate. Absent if it is unknown, or if a summary's conditions have different reasons.
              * @enum {string}
              */
-            reason?: "no_handler" | "agents_offline" | "agents_cordoned" | "selector_invalid" | "selector_unmatched" | "version_gone" | "attempts_exhausted" | "slots_hung" | "paused";
+            reason?: "no_handler" | "agents_offline" | "agents_cordoned" | "selector_invalid" | "selector_unmatched" | "resources_exceeded" | "version_gone" | "attempts_exhausted" | "slots_hung" | "paused";
+            /** @description For the reason resources_exceeded: the resources that the jobs need, such as gpu=8. */
+            resources?: string;
             /**
              * Format: int64
              * @description An example of an affected run.
@@ -2004,6 +2012,10 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent. */
+            resources?: {
+                [key: string]: number;
+            };
             /** @description The errors to retry and the delay between attempts. */
             retry?: components["schemas"]["RetryPolicy"];
             /** @description Tags for finding the job. */
@@ -2678,6 +2690,10 @@ export interface components {
             ready_at?: string;
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. */
+            resources?: {
+                [key: string]: number;
+            };
             /** @description The value that the handler returned. */
             result?: unknown;
             /** @description The binary data that the handler returned, base64-encoded. */
@@ -4249,6 +4265,25 @@ export interface components {
             /** @description The file's name, which is used in error messages. */
             path: string;
         };
+        ResourceUsage: {
+            /**
+             * Format: int64
+             * @description The number of free units that are kept for a waiting job, which needs more than are free.
+             */
+            held: number;
+            /** @example gpu */
+            name: string;
+            /**
+             * Format: int64
+             * @description The number of units that the agent has.
+             */
+            units: number;
+            /**
+             * Format: int64
+             * @description The number of units that the agent's attempts take.
+             */
+            used: number;
+        };
         Retention: {
             /**
              * @description How long to keep jobs in the cancelled state. If omitted, the period is inherited from a broader retention policy.
@@ -5491,6 +5526,10 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m
@@ -5560,6 +5599,10 @@ export interface components {
             rate?: components["schemas"]["Rate"][] | null;
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string | null;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number | null;
+            } | null;
             /** @description How long the job is kept after it finishes. */
             retention?: string | null;
             /** @description The errors to retry and the delay between attempts. */
@@ -5791,6 +5834,10 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m
@@ -6112,6 +6159,10 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m
@@ -6274,6 +6325,10 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            resources?: {
+                [key: string]: number;
+            };
             /**
              * @description How long the job is kept after it finishes.
              * @example 1h30m
@@ -6776,6 +6831,9 @@ export interface components {
             queue?: string;
             rate?: components["schemas"]["Rate"][];
             requires?: string;
+            resources?: {
+                [key: string]: number;
+            };
             retry?: components["schemas"]["RetryPolicy"];
             tags?: string[];
             /**

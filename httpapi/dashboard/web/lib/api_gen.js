@@ -20,6 +20,7 @@ export const templateFields = [
     "queue",
     "rate",
     "requires",
+    "resources",
     "retention",
     "retry",
     "secrets",

@@ -665,6 +665,8 @@ class JobRecord(JobBase):
     requires: str | None
     """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
     GET /v1/agents."""
+    resources: dict[str, int]
+    """The units of named resources that each attempt takes on its agent, in addition to a slot."""
     result: Any
     """The value that the handler returned."""
     result_discarded: bool
@@ -1828,6 +1830,10 @@ class Template(Record):
     requires: str | None
     """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
     GET /v1/agents."""
+    resources: dict[str, int]
+    """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
+    runs only on an agent that declares them. To override the resources of the job's type or task with
+    none, ask for zero units."""
     retention: timedelta | None
     """How long the job is kept after it finishes."""
     retry: RetryPolicy | None
