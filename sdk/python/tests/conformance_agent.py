@@ -80,6 +80,22 @@ async def send(job: orrery.Job) -> None:
         await job.send(n)
 
 
+@agent.handler("conformance.stream")
+async def stream(job: orrery.Job) -> None:
+    for action in job.payload["actions"]:
+        match action:
+            case {"step": name}:
+                await job.step(name, job.send, action.get("send"))
+            case {"signal": name}:
+                await job.wait_for(name, name)
+            case {"checkpoint": data}:
+                await job.checkpoint(data.encode())
+            case {"ms": ms}:
+                await asyncio.sleep(ms / 1000)
+            case {"send": value}:
+                await job.send(value)
+
+
 @agent.handler("conformance.sum")
 async def add(job: orrery.Job) -> Any:
     return sum([n async for n in job.input()])

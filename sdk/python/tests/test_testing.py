@@ -42,7 +42,7 @@ def test_attempts_can_be_chained() -> None:
     first = run_handler(order)
     assert (first.outcome, first.awaited_signal, first.sleeps) == ("suspended", "packed", {"trial": 86400})
     assert (first.logs[0].text, first.progress[0]["percent"]) == ("attempt 1", 50)
-    assert (first.output, first.checkpoint) == ([b"x"] * 3, b"saved")
+    assert (first.output, first.checkpoint) == ([b"x"], b"saved")
     assert run_handler(order, attempt=2, steps=first.steps, signals={"packed": ["DHL"]}).result == [[1], "DHL"]
 
 

@@ -8,6 +8,7 @@ from typing import Any
 from .chunks import CREDIT_WINDOW
 from .lease import ms_to_seconds
 from .log_buffer import LogBuffer, LogUsage
+from .recent_output import RecentOutput
 from .run import Run
 from .step_relay import StepRelay
 
@@ -59,6 +60,7 @@ class AttemptState:
         # `output_bytes` is the size of the attempt's output so far. `credit` is the attempt's
         # remaining flow control credit on the current connection. Both are in bytes.
         self.output_bytes, self.credit = 0, CREDIT_WINDOW
+        self.recent_output: RecentOutput | None = None  # created by the first chunk
         self.checkpoint_seq = 0
         # The status of the last checkpoint: None until it is acknowledged, "" if it was stored,
         # and otherwise the reason it was rejected.

@@ -58,7 +58,8 @@ class AttemptRegistry:
     def add_result(self, attempt: AttemptState, result: bytes) -> None:
         """Adds the attempt's encoded result to the outbox."""
         self._last_outbox_seq += 1
-        attempt.result, attempt.outbox_seq, attempt.retained_bytes = result, self._last_outbox_seq, 512 + len(result)
+        attempt.result, attempt.outbox_seq = result, self._last_outbox_seq
+        attempt.retained_bytes = 512 + len(result) + (attempt.recent_output.cost if attempt.recent_output else 0)
         self._outbox_bytes += attempt.retained_bytes
 
     def remove(self, attempt: AttemptState) -> None:

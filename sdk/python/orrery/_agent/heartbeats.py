@@ -183,7 +183,8 @@ class Heartbeats:
         e.pool.publish_deadlines()
         e.connected, e.heartbeat_requested = True, False
         self._send_now = True  # the leader is waiting for the first heartbeat, which lists the attempts
-        e.send_queue.start_session(self._resend_all())
+        output = self._resend_output() if w.get("resend_output") else []
+        e.send_queue.start_session(self._resend_all(), output)
         if e.draining:
             e.send_queue.send("drain")
         e.fill_slots()
@@ -203,6 +204,15 @@ class Heartbeats:
         e.send_queue.requeue_results(self._resend_all())
         e.fill_slots()
         e.request_heartbeat()
+
+    def _resend_output(self) -> list[bytes]:
+        """Returns the attempts' recent chunks, and charges them to the new connection's credit."""
+        messages = []
+        for attempt in self._executor.attempts:
+            if attempt.recent_output and not attempt.revoked:
+                attempt.credit -= attempt.recent_output.cost
+                messages += attempt.recent_output.messages()
+        return messages
 
     def _resend_all(self) -> list[AttemptState]:
         """Arranges for each attempt's "start" message and unacknowledged log lines to be sent

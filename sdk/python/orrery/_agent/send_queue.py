@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from .. import _text
@@ -59,10 +59,11 @@ class SendQueue:
         self._pending_logs: deque[AttemptState] = deque()
         self._writing = False
 
-    def start_session(self, results: list[AttemptState]) -> None:
-        """Starts a session and queues the unacknowledged results."""
+    def start_session(self, results: list[AttemptState], output: Iterable[bytes] = ()) -> None:
+        """Starts a session, and queues the resent output and then the unacknowledged results."""
         self.connected = True
         self._discard_control()
+        self._control.extend(output)
         self.requeue_results(results)
 
     def requeue_results(self, results: list[AttemptState]) -> None:

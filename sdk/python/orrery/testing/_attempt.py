@@ -71,6 +71,7 @@ class SimulatedAttempt(Invocation):
         if self._job.is_call:
             del self.message["job"]
         self._cluster = cluster
+        self._output = output
         self.report: Message = {}  # the fields of the result message
         self.value: Any = None
         self.error: BaseException | None = None
@@ -101,6 +102,8 @@ class SimulatedAttempt(Invocation):
             children = self._steps.driver.coordinator.active[step["name"]].children
             if isinstance(children, Race):
                 self._cluster.race_keys[step["name"]] = children.keys
+        if "attempt" in step and "error" not in step:
+            self._output.keep_output()
         ack = self._cluster.handle(_copy(step))
         self.handle_step_ack(_copy({"name": step["name"], "seq": step["seq"], **ack}))
 

@@ -28,7 +28,7 @@ class HandlerResult:
             If a saga was not rolled back completely, it is a Failure of kind "saga_undecided" or "compensation_failed".
         logs: The lines from job.log and from the logging module, at level INFO and above.
         progress: Each update, as a dict with "percent" and "message", and possibly "step" and "steps".
-        output: The values that the handler sent or yielded.
+        output: The values that the handler sent or yielded, without those that a later attempt replaced.
         checkpoint: The last checkpoint that the handler saved.
         steps: The result or exception of each recorded step, by name and in order. Pass it as the
             `steps` argument to test a retry. It omits a last step whose error failed the job, so

@@ -23,8 +23,17 @@ class OfflineBackend(Backend):
         self.logs: list[tuple[str, str]] = []
         self.progress: list[dict[str, Any]] = []
         self.output: list[Any] = []
+        self._kept_parts = 0
         self.checkpoint: bytes | None = None
         self.reported: dict[str, Any] = {}
+
+    def keep_output(self) -> None:
+        """Protects the output so far from replace_output."""
+        self._kept_parts = len(self.output)
+
+    def replace_output(self) -> None:
+        """Discards the output that a new attempt replaces."""
+        del self.output[self._kept_parts :]
 
     def notify(self, method: str, *args: Any) -> None:
         self._perform(method, *args)
@@ -42,6 +51,7 @@ class OfflineBackend(Backend):
                 self.progress.append(progress)
             case "save_checkpoint", data:
                 self.checkpoint = data
+                self.keep_output()
             case "send", chunk:
                 self.output.append(_decode_chunk(chunk))
             case ("read_input",):

@@ -1,0 +1,51 @@
+"""Checks that run_handler reports the output that a late reader would receive."""
+
+from __future__ import annotations
+
+import orrery
+from orrery.testing import run_handler
+
+
+def chat(job: orrery.BlockingJob) -> None:
+    def answer() -> None:
+        job.send(f"answer {job.step_attempt}")
+        if job.step_attempt == 1:
+            raise ConnectionResetError
+
+    job.send("hello")
+    job.step("plan", job.send, "plan")
+    job.send("question")
+    job.wait_for("approval", "approved")
+    job.step("answer", answer)
+    job.durable_sleep("pause", 60)
+
+
+async def export(job: orrery.Job) -> None:
+    if job.last_checkpoint is None:
+        await job.send("row")
+        await job.checkpoint(b"1")
+    await job.send("footer")
+    await job.durable_sleep("pause", 60)
+
+
+def test_replay_repeats_no_output_and_retry_replaces_its_own() -> None:
+    run = run_handler(chat, signals={"approved": [True]})
+    assert run.output == ["hello", "plan", "question", "answer 2"]
+
+
+def test_suspended_job_shows_its_question() -> None:
+    assert run_handler(chat).output == ["hello", "plan", "question"]
+
+
+def test_checkpoint_keeps_the_output_before_it() -> None:
+    assert run_handler(export).output == ["row", "footer"]
+
+
+def test_continuation_keeps_all_output() -> None:
+    def count(job: orrery.BlockingJob) -> None:
+        job.send(job.payload)
+        job.durable_sleep("pause", 60)
+        if job.payload < 3:
+            job.continue_as_new(job.payload + 1)
+
+    assert run_handler(count, 1).output == [1, 2, 3]
