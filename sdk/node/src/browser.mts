@@ -7,8 +7,11 @@
 
 /** An event of {@link watch}. `Output` is what the handler sends, and `Result` is what it returns. */
 export type WatchEvent<Output = unknown, Result = unknown> =
-	/** The current state, such as "pending" or "running". It may repeat after a reconnection. */
-	| { type: "state"; state: string; attempt?: number }
+	/**
+	 * The current state, such as "pending" or "running". It may repeat after a reconnection. `suspended` is true while
+	 * the job waits for a timer, a signal or its children, and `signal` is the name of a signal that it waits for.
+	 */
+	| { type: "state"; state: string; attempt?: number; suspended?: boolean; signal?: string }
 	/** The latest progress. `percent` is between 0 and 100. */
 	| { type: "progress"; percent: number; message?: string; step?: number; steps?: number }
 	/** The counts of the child jobs that the job is waiting for, about once a second. */
@@ -20,8 +23,8 @@ export type WatchEvent<Output = unknown, Result = unknown> =
 	/** Output was lost at this point. `bytes` is absent if the amount is unknown. */
 	| { type: "missing"; bytes?: number }
 	/**
-	 * A retry replaces the output since the last completed step. Of the "output" and "missing" events that
-	 * you have, keep the first `keep`.
+	 * A retry replaces the output since the last completed step or checkpoint. Of the "output" and "missing"
+	 * events that you have, keep the first `keep`.
 	 */
 	| { type: "restart"; keep: number }
 	/** The connection ended or the `token` function failed, and {@link watch} is about to try again. */
@@ -61,37 +64,26 @@ const maxRejectedTokens = 10;
 /** A token does not work, but another one might. */
 class TokenRejection extends Error {}
 
-/** Converts the byte offset at which a node restarts the output to a number of events. */
+/** Converts the position at which a node restarts the output to a number of events. */
 class OutputCounter {
-	#count = 0;
-	#attempt = 0;
-	#offset = 0;
-	/** The offsets at which the attempt's events begin. The output of earlier attempts is final. */
-	#starts: number[] = [];
+	/** The byte range of each event within its attempt. A gap of unknown size has an empty range. */
+	readonly #events: { attempt: number; start: number; end: number }[] = [];
 
 	/** Counts an event, whose ID begins with its attempt and the offset at which it ends. */
 	add(id: string): void {
 		const [attempt = 0, end = 0] = id.split(".").map(Number);
-		if (attempt !== this.#attempt) {
-			this.#attempt = attempt;
-			this.#offset = 0;
-			this.#starts = [];
-		}
-
-		// A gap of unknown size stands for earlier attempts, so a restart keeps it.
-		if (end > this.#offset) {
-			this.#starts.push(this.#offset);
-		}
-		this.#offset = end;
-		this.#count++;
+		const previous = this.#events.at(-1);
+		this.#events.push({ attempt, start: previous?.attempt === attempt ? previous.end : 0, end });
 	}
 
-	/** Drops the events from an offset on, and returns the number that remain. */
-	truncate(offset = 0): number {
-		const dropped = this.#starts.filter((start) => start >= offset);
-		this.#starts = [];
-		this.#count -= dropped.length;
-		return this.#count;
+	/** Drops the events from a position on, and returns the number that remain. Older nodes omit the attempt. */
+	truncate({ attempt = this.#events.at(-1)?.attempt ?? 0, offset = 0 }: { attempt?: number; offset?: number }): number {
+		const lastKept = this.#events.findLastIndex(
+			(event) =>
+				event.attempt < attempt || (event.attempt === attempt && (event.start < offset || event.end <= offset)),
+		);
+		this.#events.length = lastKept + 1;
+		return this.#events.length;
 	}
 }
 
@@ -149,7 +141,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 						counter.add(id);
 					}
 					yield event === "restart"
-						? { type: event, keep: counter.truncate(JSON.parse(data).offset) }
+						? { type: event, keep: counter.truncate(JSON.parse(data)) }
 						: (decodeEvent(event, data) as WatchEvent<Output, Result>);
 					failures = 0;
 					rejections = 0;

@@ -157,7 +157,7 @@ export interface JobPart {
 	dataBytes?: Buffer;
 	/** The number of output bytes that were lost at this point in the stream. */
 	missing?: number;
-	/** The number of bytes at the end of this attempt's output that the next attempt replaces. */
+	/** The number of bytes at the end of the output so far that a retry replaces. */
 	discard?: number;
 	/** The job's outcome, which is the last part of the stream. */
 	end?: { state: Job["state"]; error?: Failure };

@@ -84,6 +84,25 @@ it("keeps the events before the offset of a restart, across connections", async 
 	assert.equal(parts.join(""), "ab?c");
 });
 
+it("reaches back over several attempts if a restart names one", async (t) => {
+	const output = (id: string, data: string) => message(id, "output", { data });
+	const state = { state: "scheduled", attempt: 3, suspended: true, signal: "approved" };
+	const stream = [
+		output("1.4", "a") + output("1.8", "x") + output("2.4", "x") + output("3.4", "x") + message("3.4", "state", state),
+		message("4.0", "restart", { attempt: 1, offset: 4 }) + output("4.4", "b") + output("5.4", "x"),
+		message("6.0", "restart", { attempt: 5 }) + output("6.4", "c") + message("end", "end", {}),
+	];
+	t.mock.method(globalThis, "fetch", async () => new Response(stream.join("")));
+	const parts = [];
+	const signals = [];
+	for await (const event of watch({ addrs: "a", token: "T" })) {
+		if (event.type === "output") parts.push(event.data);
+		if (event.type === "restart") parts.length = event.keep;
+		if (event.type === "state" && event.suspended) signals.push(event.signal);
+	}
+	assert.deepEqual([parts.join(""), signals], ["abc", ["approved"]]);
+});
+
 it("renews its token through an outage of the backend, and keeps its position", async (t) => {
 	const gap = message(0, "missing", {});
 	const streams = [

@@ -68,6 +68,26 @@ handle("send", async (job) => {
 		await job.send(i);
 	}
 });
+interface StreamAction {
+	send?: unknown;
+	step?: string;
+	signal?: string;
+	checkpoint?: string;
+	ms?: number;
+}
+handle<{ actions: StreamAction[] }>("stream", async (job) => {
+	for (const { send, step, signal, checkpoint, ms } of job.payload.actions) {
+		if (step) {
+			await job.step(step, () => job.send(send));
+		} else if (signal) {
+			await job.waitFor(signal, signal);
+		} else if (checkpoint) {
+			await job.checkpoint(checkpoint);
+		} else {
+			await (ms ? sleep(ms) : job.send(send));
+		}
+	}
+});
 handle("sum", async (job) => {
 	let sum = 0;
 	for await (const n of job.input<number>()) {

@@ -77,7 +77,7 @@ export interface HandlerRun<Result = unknown> {
 	logs: { level: Level; text: string }[];
 	/** Every progress update, oldest first. */
 	progress: Progress[];
-	/** The parts that the handler passed to `job.send`. */
+	/** The parts that the handler passed to `job.send`, without those that a later attempt replaced. */
 	output: unknown[];
 	/** The last checkpoint that the handler saved. */
 	checkpoint?: Buffer;

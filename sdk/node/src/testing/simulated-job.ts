@@ -54,6 +54,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	#store: StepStore;
 	#finished = false;
 	#attempts = 0;
+	/** The recorder of the latest attempt. */
+	#recorder: Recorder | undefined;
 	/** The running attempt, with its latest poll. */
 	#current: { execution: Execution; poll?: StepPoll } | undefined;
 	/** The steps of the last suspension. */
@@ -251,11 +253,9 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			const ack = this.#handle(step);
 			execution.handleStepAck(copy({ ...ack, name: step.name, seq: step.seq }));
 		};
-		const execution: Execution = new Execution(
-			{ dispatch: this.#dispatch() },
-			new Recorder(this.run, input, acknowledge),
-			environment,
-		);
+		this.run.output.length = this.#recorder?.keptParts ?? 0;
+		this.#recorder = new Recorder(this.run, input, acknowledge);
+		const execution: Execution = new Execution({ dispatch: this.#dispatch() }, this.#recorder, environment);
 		this.#current = { execution };
 		if (this.#stopReason) {
 			execution.stop(this.#stopReason);
@@ -343,6 +343,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 		this.run.continuations.push(decodeValue(this.#payload));
 		delete this.run.checkpoint;
+		this.#recorder!.keepOutput();
 
 		this.#store.close();
 		this.#store = new StepStore(this.simulation, this, this.run.continuations.length);

@@ -258,7 +258,7 @@ export class Executor implements AttemptOwner {
 			attempt.sentAt = this.now();
 			attempt.outboxSeq = ++this.outbox.last;
 			this.outbox.count++;
-			this.outbox.bytes += attempt.result.length;
+			this.outbox.bytes += attempt.result.length + attempt.output.recentCost;
 			this.sendQueue.queueResult(attempt);
 		}
 		this.events.stateChanged();
@@ -401,7 +401,7 @@ export class Executor implements AttemptOwner {
 	#removeAttempt(attempt: Attempt): void {
 		if (attempt.result !== undefined) {
 			this.outbox.count--;
-			this.outbox.bytes -= attempt.result.length;
+			this.outbox.bytes -= attempt.result.length + attempt.output.recentCost;
 			attempt.result = undefined;
 		}
 

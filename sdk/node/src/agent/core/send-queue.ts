@@ -113,10 +113,10 @@ export class SendQueue {
 		return this.#writer !== undefined;
 	}
 
-	/** Starts a session and queues the unacknowledged results. */
-	startSession(writer: FrameWriter, results: Attempt[]): void {
+	/** Starts a session, and queues the resent output and then the unacknowledged results. */
+	startSession(writer: FrameWriter, results: Attempt[], output: string[] = []): void {
 		this.#writer = writer;
-		this.#control = [];
+		this.#control = output;
 		this.#framesInFlight = 0;
 		this.requeueResults(results);
 	}
