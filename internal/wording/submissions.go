@@ -70,6 +70,10 @@ var submissionsCatalog = map[*fact.Code]message{
 		hint:    "see the existing job with {0}; set unique.on_conflict to choose how duplicates are handled",
 		actions: []action{request(job.ActionShowJob, "{job}")},
 	},
+	fact.OptionDeclared: {
+		text: "{cause} (the task {type} declares {option})",
+		hint: "{cause|hint}",
+	},
 	fact.PayloadsCollected: {text: "collected {count} payloads"},
 	fact.Replaced:          {text: "replaced by a newer submission"},
 	fact.TooManyDependents: {

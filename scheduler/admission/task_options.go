@@ -195,13 +195,6 @@ func (r *Rejection) nameSources(jobType string, fromTask, fromType model.OptionS
 // denialOf returns the rejection of a job that the principal may not submit.
 func denialOf(principal access.Principal, namespace string, spec *model.Spec, err *job.Error) *Rejection {
 	rejection := denial(err)
-	switch {
-	case principal.CheckJob(namespace, &model.Spec{Type: spec.Type, Queue: spec.Queue}) != nil:
-		rejection.deniedOption = model.OptionQueue
-	case principal.CheckJob(namespace, spec) != nil:
-		rejection.deniedOption = model.OptionSecrets
-	default:
-		rejection.deniedOption = model.OptionOnFailure
-	}
+	rejection.deniedOption = principal.DeniedOption(namespace, spec)
 	return rejection
 }

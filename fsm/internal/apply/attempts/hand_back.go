@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
@@ -77,8 +78,8 @@ func (a *attemptApplier) refusalOf(c *command.HandBack, j *model.Job) *job.Failu
 	}
 
 	if parent := a.jobs.Find(j.Parent.Job); parent != nil {
-		if key := parent.DisplacingKey(c.Spec); key != "" {
-			return &job.Failure{Kind: command.InvalidOptionError, Message: fact.ChildSharesKey.Reject(key).Message}
+		if err := store.CheckChildLimits(parent, c.Spec); err != nil {
+			return &job.Failure{Kind: command.InvalidOptionError, Message: err.Message}
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
@@ -119,11 +120,12 @@ func (a *BatchApplier) createCallback(b *model.Batch, template *model.Template) 
 	j.CallbackOf = b.ID
 	j.MutableSpec().Batch = b.Parent
 
-	denied := a.PrincipalNamed(template.CreatedBy).CheckTemplate(b.Namespace, template, a.TypeDefaults)
+	creator := a.PrincipalNamed(template.CreatedBy)
+	denied := creator.CheckTemplate(b.Namespace, template, a.TypeDefaults)
 	if denied != nil {
 		j.State = job.Failed
 		j.FinishedAt = a.Now
-		j.Error = &job.Failure{Kind: denied.Code, Message: denied.Message}
+		j.Error = store.DenialOf(j, creator, denied)
 	}
 
 	a.CountJob(nil, j)
@@ -131,7 +133,7 @@ func (a *BatchApplier) createCallback(b *model.Batch, template *model.Template) 
 	a.Events.EmitJob(job.JobSubmitted, j)
 	a.audit.RecordNewJob(j, nil)
 	if denied != nil {
-		a.Events.EmitJob(job.JobFailed, j).Detail = record.TruncateEventDetail(denied.Message)
+		a.Events.EmitJob(job.JobFailed, j).Detail = record.TruncateEventDetail(j.Error.Message)
 	}
 }
 

@@ -3,6 +3,7 @@ package jobs
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -41,8 +42,9 @@ func (a *SubmissionApplier) insertFailureHandler(c *command.CreateFailureHandler
 	j.Error = c.Rejection
 
 	// A denial replaces a rejection, whose message may describe a schema that the creator may not see.
-	if denied := a.PrincipalNamed(j.CreatedBy).CheckJob(j.Namespace, j.Spec); denied != nil {
-		j.Error = &job.Failure{Kind: denied.Code, Message: denied.Message}
+	creator := a.PrincipalNamed(j.CreatedBy)
+	if denied := creator.CheckJob(j.Namespace, j.Spec); denied != nil {
+		j.Error = store.DenialOf(j, creator, denied)
 	}
 	if j.Error != nil {
 		j.State = job.Failed

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
@@ -121,8 +122,8 @@ func setCompensation(j *model.Job, step *job.SagaStep, submit *command.Submit) *
 	if submit == nil {
 		return nil
 	}
-	if key := j.DisplacingKey(&submit.Spec); key != "" {
-		return fact.ChildSharesKey.Reject(key)
+	if err := store.CheckChildLimits(j, &submit.Spec); err != nil {
+		return err
 	}
 
 	ledger := j.Ledger.Sagas
