@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
@@ -72,33 +73,39 @@ func (a *Admitter) ParseDeclaration(jobType string, options []byte, decode Decod
 
 // AuthorizeDeclaration checks that an agent's roles cover the options that lead from one of its queues to other
 // queues, job types or secrets. It returns the options as they count for this agent.
+//
+// An agent needs no permission to run the jobs that name their own secrets or failure handler, so its roles often
+// lack them. Those options are then left out, and the others still count. If there is a rejection and no option is
+// left out, the whole declaration is invalid.
 func (a *Admitter) AuthorizeDeclaration(
 	agent access.Principal, namespace, jobType, queue string, options *model.TaskOptions,
-) (*model.TaskOptions, *Rejection) {
+) (_ *model.TaskOptions, leftOut model.OptionSet, rejection *Rejection) {
 	if options.Options()&(model.OptionQueue|model.OptionSecrets|model.OptionOnFailure|model.OptionConcurrency) == 0 {
-		return options, nil
+		return options, 0, nil
 	}
 
 	spec := options.Values.Spec
 	spec.Type = jobType
 	spec.Queue = cmp.Or(spec.Queue, queue)
 	if err := checkCovered(agent, namespace, &spec); err != nil {
-		return nil, notAllowed("queue", err)
-	}
-	if err := agent.CheckSecrets(access.JobTarget(namespace, &spec), spec.Secrets); err != nil {
-		return nil, notAllowed("secrets", err)
+		return nil, 0, notAllowed("queue", err)
 	}
 	if spec.OnFailure != "" {
 		if err := checkCovered(agent, namespace, a.failureHandlerOf(namespace, &spec)); err != nil {
-			return nil, notAllowed("on_failure", err)
+			leftOut |= model.OptionOnFailure
+			rejection = notAllowed("on_failure", err)
 		}
 	}
-
-	if agent.DisplacementScope(namespace, &spec, nil) != "" {
-		options = new(*options)
-		options.NarrowsDisplacement = true
+	if err := agent.CheckSecrets(access.JobTarget(namespace, &spec), spec.Secrets); err != nil {
+		leftOut |= model.OptionSecrets
+		rejection = newRejection(err.Code, fieldError("/secrets",
+			"are not all listed in a submitter role of the agent: "+strings.Join(spec.Secrets, ", ")))
 	}
-	return options, nil
+
+	if narrows := agent.DisplacementScope(namespace, &spec, nil) != ""; narrows || leftOut != 0 {
+		options = model.TaskOptionsOf(&options.Values, options.Set&^leftOut, narrows)
+	}
+	return options, leftOut, rejection
 }
 
 // checkCovered returns an error unless an agent may submit or run the jobs with the type and queue of s.

@@ -14,7 +14,7 @@ import (
 // disagreementGrace is how long the agents of a task may declare different options, as in a deployment.
 const disagreementGrace = 10 * job.Minute
 
-// checkDeclarations reports the tasks whose agents disagree or declare invalid options. It names no agent, because
+// checkDeclarations reports the tasks whose agents disagree, or declare options that are ignored. It names no agent, because
 // a narrowed role can read the conditions.
 func (c *Checker) checkDeclarations(_ context.Context, n *namespace) error {
 	leader := c.currentCluster().leaderStatus
@@ -30,11 +30,18 @@ func (c *Checker) checkDeclarations(_ context.Context, n *namespace) error {
 		agents := textutil.FormatCount(problem.Agents, "agent")
 		found := api.Condition{Severity: api.SeverityWarning, Type: problem.Type, Count: int64(problem.Agents), Since: problem.Since}
 		switch {
+		case problem.Error != "" && len(problem.Options) > 0:
+			found.Kind = api.ConditionDeclarationInvalid
+			found.Severity = api.SeverityInfo // the jobs that the task's own SDK enqueues are not affected
+			found.Error = textutil.SingleLine(problem.Error)
+			found.Cause = fmt.Sprintf("Task %s declares %s, which the roles of %s do not cover. New jobs get only its other options.",
+				problem.Type, strings.Join(problem.Options, " and "), agents)
+			found.Fix = "Set that option in each job that is submitted by name, because the job fails otherwise. Or extend the agents' roles."
 		case problem.Error != "":
 			found.Kind = api.ConditionDeclarationInvalid
 			found.Error = textutil.SingleLine(problem.Error)
-			found.Cause = fmt.Sprintf("The options of task %s on %s are invalid or not allowed, so new jobs do not get them.", problem.Type, agents)
-			found.Fix = "Correct the task's options and restart its agents, or extend their role. The leader's log names one of the agents."
+			found.Cause = fmt.Sprintf("The options of task %s on %s cannot be stored, so new jobs do not get them.", problem.Type, agents)
+			found.Fix = "Correct the cause that the error names. The leader's log names one of the agents."
 		case n.now.Sub(problem.Since) >= disagreementGrace:
 			found.Kind = api.ConditionDeclarationsDiffer
 			found.Queue = problem.Queue

@@ -27,7 +27,7 @@ var summaryTexts = map[string]struct {
 	api.ConditionFailureRate:           {"Many attempts of $type are failing", job.ActionListRetryingJobs.Action()},
 	api.ConditionHandlerNotReady:       {"Handlers for $type are not ready", job.ActionListAgents.Action()},
 	api.ConditionDeclarationsDiffer:    {"Agents declare different options for $type", job.ActionListAgents.Action()},
-	api.ConditionDeclarationInvalid:    {"Agents declare invalid options for $type", job.ActionListAgents.Action()},
+	api.ConditionDeclarationInvalid:    {"Declared options of $type are ignored", job.ActionListAgents.Action()},
 	api.ConditionScheduleIgnoresOption: {"The jobs of $schedule lack options of their tasks", job.ActionListSchedules.Action()},
 	api.ConditionCircuitOpen:           {"Circuit breakers have stopped $type", job.ActionListTypes.Action()},
 	api.ConditionRunsFailing:           {"Runs of $workflow are failing", job.ActionListRuns.Action().With("state", "failed,timed_out")},

@@ -181,8 +181,6 @@ func TestInvalidDeclarationsAreLeftOut(t *testing.T) {
 	runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
 		invalid := map[string]string{
 			"app.queue":    `"queue":"payments"`,
-			"app.handler":  `"on_failure":"billing.refund"`,
-			"app.secrets":  `"secrets":["key"]`,
 			"app.attempts": `"max_attempts":1000`,
 			"app.key":      `"ordering_key_from":"payload.("`,
 			"app.payload":  `"payload":1`,

@@ -21,9 +21,6 @@ import (
 const (
 	// recountInterval is how soon an unchanged fleet is counted again, for changed roles and failed proposals.
 	recountInterval = 10 * job.Second
-	// obsoleteAfter is how long an empty declaration stays without agents, if its queue does not exist. Agents
-	// with a queue of their own would otherwise leave rows behind forever.
-	obsoleteAfter = job.Day
 
 	// These determine Result.Pause, so that counting takes about 1% of a CPU however often agents connect.
 	pausePerAgent = 50 * time.Microsecond
@@ -42,6 +39,8 @@ type Store interface {
 	Declaration(key model.Key) *model.Declaration
 	Declarations(matches func(*model.Declaration) bool) []*model.Declaration
 	DeclarationCount() int
+	DeclarationBytes(d *model.Declaration) int
+	MaxDeclarationBytes() int
 	Queue(key model.Key) (record.QueueInfo, error)
 }
 
@@ -64,7 +63,7 @@ type Census struct {
 	rowCount  int
 	problems  map[task]*model.DeclarationProblem
 	reported  []model.DeclarationProblem
-	// idleSince holds when each candidate for deletion was first seen without agents.
+	// idleSince holds when each stored declaration was first seen without agents.
 	idleSince map[task]job.Time
 }
 
@@ -82,6 +81,8 @@ type Result struct {
 
 type task struct{ namespace, jobType, queue string }
 
+func taskOf(d *model.Declaration) task { return task{d.Namespace, d.Type, d.Queue} }
+
 func (t task) compare(other task) int {
 	return cmp.Or(cmp.Compare(t.namespace, other.namespace), cmp.Compare(t.jobType, other.jobType), cmp.Compare(t.queue, other.queue))
 }
@@ -90,6 +91,8 @@ func (t task) compare(other task) int {
 type candidate struct {
 	parsedTask
 	agents int
+	// smallest is the smallest cohort among those agents.
+	smallest *cohort
 }
 
 // count holds the intermediate results of Count.
@@ -98,6 +101,8 @@ type count struct {
 	candidates map[task][]candidate
 	votes      int
 	problems   map[task]*model.DeclarationProblem
+	// worst holds the vote that each problem with an error describes.
+	worst map[task]parsedTask
 }
 
 // Count compares a fleet with the stored declarations.
@@ -107,20 +112,21 @@ func (c *Census) Count(fleet *Fleet, now job.Time) Result {
 		return Result{Problems: c.reported, Pause: pause(fleet.agents, 0)}
 	}
 
-	n := &count{now: now, candidates: map[task][]candidate{}, problems: map[task]*model.DeclarationProblem{}}
+	n := &count{
+		now:        now,
+		candidates: map[task][]candidate{},
+		problems:   map[task]*model.DeclarationProblem{},
+		worst:      map[task]parsedTask{},
+	}
 	for key, members := range fleet.cohorts {
 		c.addVotes(n, key, members)
 	}
 
-	var set, remove []model.Declaration
+	rows := make([]served, 0, len(n.candidates))
 	for _, t := range slices.SortedFunc(maps.Keys(n.candidates), task.compare) {
-		if changed := c.decide(n, t, fleet.Incomplete); changed != nil {
-			set = append(set, *changed)
-		}
+		rows = append(rows, c.decide(n, t, fleet.Incomplete))
 	}
-	if !fleet.Incomplete {
-		remove = c.findObsolete(n)
-	}
+	set, remove := c.fit(n, rows, fleet.Incomplete)
 
 	c.fleet = fleet
 	c.countedAt = now
@@ -131,9 +137,12 @@ func (c *Census) Count(fleet *Fleet, now job.Time) Result {
 		c.reported = append(c.reported, *n.problems[t])
 	}
 
-	changes := slices.Concat(
-		commands(set, func(rows []model.Declaration) command.Command { return &command.SetDeclarations{Set: rows} }),
+	for i := range remove {
+		remove[i].Options = nil // the command needs only the keys
+	}
+	changes := slices.Concat( // the deletions make room for the rest
 		commands(remove, func(rows []model.Declaration) command.Command { return &command.SetDeclarations{Remove: rows} }),
+		commands(set, func(rows []model.Declaration) command.Command { return &command.SetDeclarations{Set: rows} }),
 	)
 	return Result{Changes: changes, Problems: c.reported, Pause: pause(fleet.agents, n.votes)}
 }
@@ -158,40 +167,45 @@ func (c *Census) addVotes(n *count, key cohortKey, members *cohort) {
 		}
 		seen[jobType] = true
 
-		var problem string
+		var faulty parsedTask
 		for _, queue := range queues {
 			t := task{key.Namespace, jobType, queue}
 			vote := c.authorize(agent, t, c.task(members.document, jobType))
-			if vote.problem == "" {
-				n.add(t, vote, members.agents)
+			if !vote.isInvalid() {
+				n.add(t, vote, members)
 			}
-			problem = cmp.Or(problem, vote.problem)
+			if vote.isWorseThan(faulty) {
+				faulty = vote
+			}
 		}
-		if problem != "" {
-			c.reportInvalid(n, task{namespace: key.Namespace, jobType: jobType}, members, problem)
+		if faulty.problem != "" {
+			c.reportIgnored(n, task{namespace: key.Namespace, jobType: jobType}, members, faulty)
 		}
 	}
 }
 
 func (c *Census) authorize(agent access.Principal, t task, vote parsedTask) parsedTask {
-	options, rejection := c.cfg.Admitter.AuthorizeDeclaration(agent, t.namespace, t.jobType, t.queue, vote.options)
+	options, leftOut, rejection := c.cfg.Admitter.AuthorizeDeclaration(agent, t.namespace, t.jobType, t.queue, vote.options)
 	switch {
 	case rejection != nil:
-		return parsedTask{problem: rejection.Error()}
+		return parsedTask{options: options, encoded: string(options.Encode()), problem: rejection.Error(), leftOut: leftOut}
 	case options != vote.options:
 		return parsedTask{options: options, encoded: string(options.Encode())}
 	}
 	return vote
 }
 
-func (n *count) add(t task, vote parsedTask, agents int) {
+func (n *count) add(t task, vote parsedTask, members *cohort) {
 	n.votes++
 	candidates := n.candidates[t]
 	if i := slices.IndexFunc(candidates, func(c candidate) bool { return c.encoded == vote.encoded }); i >= 0 {
-		candidates[i].agents += agents
+		candidates[i].agents += members.agents
+		if members.isSmallerThan(candidates[i].smallest) {
+			candidates[i].smallest = members
+		}
 		return
 	}
-	n.candidates[t] = append(candidates, candidate{parsedTask: vote, agents: agents})
+	n.candidates[t] = append(candidates, candidate{parsedTask: vote, agents: members.agents, smallest: members})
 }
 
 // problem returns the problem of a task, which it creates if this count has not found one yet.
@@ -205,27 +219,32 @@ func (c *Census) problem(n *count, t task) *model.DeclarationProblem {
 	return n.problems[t]
 }
 
-func (c *Census) reportInvalid(n *count, t task, members *cohort, cause string) {
-	cause = textutil.Truncate(cause, maxErrorBytes)
+// reportIgnored reports that a cohort's declaration of a task, or a part of it, has no effect.
+func (c *Census) reportIgnored(n *count, t task, members *cohort, vote parsedTask) {
+	cause := textutil.Truncate(vote.problem, maxErrorBytes)
 	if c.problems[t] == nil && n.problems[t] == nil {
-		c.cfg.Log.Warn("agent declares invalid options for a task",
+		c.cfg.Log.Warn("ignoring options that an agent declares for a task",
 			obs.Agent(members.exampleID), slog.String("job_type", t.jobType), obs.Reason(cause))
 	}
 
 	problem := c.problem(n, t)
 	problem.Agents += members.agents
-	problem.Error = max(problem.Error, cause) // the same one, in whichever order the cohorts are counted
+	if vote.isWorseThan(n.worst[t]) {
+		n.worst[t] = vote
+		problem.Error = cause
+		problem.Options = vote.leftOut.Names()
+	}
 }
 
-// decide returns the declaration to store for a task, or nil to keep the stored one. It also reports a disagreement.
-func (c *Census) decide(n *count, t task, isIncomplete bool) *model.Declaration {
+// decide returns the declaration that a task should have. It also reports a disagreement.
+func (c *Census) decide(n *count, t task, isIncomplete bool) served {
 	candidates := n.candidates[t]
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(b.agents-a.agents, cmp.Compare(a.encoded, b.encoded)) })
 	first := candidates[0]
 	isTie := len(candidates) > 1 && candidates[1].agents == first.agents
 	stored := c.cfg.Store.Declaration(model.DeclarationKey(t.namespace, t.jobType, t.queue))
 
-	// Without a declaration, every job of an ordered task would fail, so even a tie must produce the first one.
+	// Without a declaration, the jobs of an ordered task would run unordered, so even a tie must produce the first one.
 	inEffect, isChanged := first.options, true
 	if stored != nil && (isTie || isIncomplete || string(stored.Options.Encode()) == first.encoded) {
 		inEffect, isChanged = stored.Options, false
@@ -243,35 +262,23 @@ func (c *Census) decide(n *count, t task, isIncomplete bool) *model.Declaration 
 		problem.Options = differences.Names()
 	}
 
-	if !isChanged {
-		return nil
+	row := stored
+	if isChanged {
+		row = &model.Declaration{Namespace: t.namespace, Type: t.jobType, Queue: t.queue, Options: inEffect}
 	}
-	return &model.Declaration{Namespace: t.namespace, Type: t.jobType, Queue: t.queue, Options: inEffect}
+	return served{
+		task:      t,
+		row:       row,
+		bytes:     c.cfg.Store.DeclarationBytes(row),
+		isStored:  stored != nil,
+		isChanged: isChanged,
+		owner:     first.smallest,
+	}
 }
 
-// findObsolete returns the empty declarations that have had neither agents nor a queue for obsoleteAfter.
-func (c *Census) findObsolete(n *count) (obsolete []model.Declaration) {
-	idle := c.cfg.Store.Declarations(func(d *model.Declaration) bool {
-		return d.Options == nil && d.Queue != job.DefaultQueue && n.candidates[task{d.Namespace, d.Type, d.Queue}] == nil
-	})
-
-	idleSince := map[task]job.Time{}
-	for _, d := range idle {
-		if _, err := c.cfg.Store.Queue(model.KeyOf(d.Namespace, d.Queue)); job.KindOf(err) != job.NotFound {
-			continue
-		}
-		t := task{d.Namespace, d.Type, d.Queue}
-		idleSince[t] = cmp.Or(c.idleSince[t], n.now)
-		if n.now.Sub(idleSince[t]) >= obsoleteAfter {
-			obsolete = append(obsolete, *d)
-		}
-	}
-	c.idleSince = idleSince
-	return obsolete
-}
-
-// commands divides rows, which are sorted by namespace, into commands of a limited size.
+// commands sorts rows by namespace, and divides them into commands of a limited size.
 func commands(rows []model.Declaration, newCommand func([]model.Declaration) command.Command) (items []command.Item) {
+	slices.SortStableFunc(rows, func(a, b model.Declaration) int { return cmp.Compare(a.Namespace, b.Namespace) })
 	for len(rows) > 0 {
 		n := 1
 		for n < min(len(rows), maxRowsPerCommand) && rows[n].Namespace == rows[0].Namespace {

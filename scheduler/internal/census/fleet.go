@@ -1,6 +1,7 @@
 package census
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"hash/maphash"
@@ -54,6 +55,18 @@ type parsedTask struct {
 	// encoded is the result of options.Encode.
 	encoded string
 	problem string
+	// leftOut holds the options that the problem concerns, if the others still count.
+	leftOut model.OptionSet
+}
+
+func (p parsedTask) isInvalid() bool { return p.problem != "" && p.leftOut == 0 }
+
+// isWorseThan chooses the problem to report, so that it does not depend on the order in which the cohorts are counted.
+func (p parsedTask) isWorseThan(other parsedTask) bool {
+	if p.isInvalid() != other.isInvalid() {
+		return p.isInvalid()
+	}
+	return p.problem > other.problem
 }
 
 // task returns the options of a job type. d may be nil.
@@ -103,11 +116,22 @@ type cohortKey struct {
 }
 
 type cohort struct {
+	cohortKey
 	agents       int
 	exampleID    string
 	capabilities []job.Capability
 	queues       []string
 	document     *Document
+}
+
+// isSmallerThan orders cohorts by the number of their declarations. No two cohorts are equal.
+func (c *cohort) isSmallerThan(other *cohort) bool {
+	return cmp.Or(
+		cmp.Compare(len(c.capabilities)*len(c.queues), len(other.capabilities)*len(other.queues)),
+		cmp.Compare(c.identity, other.identity),
+		cmp.Compare(c.Digest, other.Digest),
+		cmp.Compare(c.offers, other.offers),
+	) < 0
 }
 
 // Add adds an agent. The document is nil if its hello had no declarations.
@@ -117,7 +141,7 @@ func (f *Fleet) Add(a *model.Agent, p Program, document *Document) {
 		f.cohorts = map[cohortKey]*cohort{}
 	}
 	if f.cohorts[key] == nil {
-		f.cohorts[key] = &cohort{exampleID: a.ID, capabilities: a.Capabilities, queues: a.Queues, document: document}
+		f.cohorts[key] = &cohort{cohortKey: key, exampleID: a.ID, capabilities: a.Capabilities, queues: a.Queues, document: document}
 	}
 	f.cohorts[key].agents++
 	f.agents++
