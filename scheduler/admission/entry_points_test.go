@@ -51,6 +51,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"fsm.runSmokeTest":                "submits a fixed job to a throwaway copy of a backup",
 	"workflowapi.saveWorkflow":        "builds a command only to check the cluster version",
 	"scheduleapi.admitScheduleTarget": "builds a command only to check the cluster version",
+	"batchapi.decodeCallbackTemplate": "builds a command only to check the cluster version",
 	"prerelease.ScheduleEdits":        "changes only the selector of a stored schedule",
 	"jobs.applyOperationToJob":        "applies the change that operations.proposeStep admitted",
 	"jobs.retry":                      "applies the change that operations.proposeStep admitted",

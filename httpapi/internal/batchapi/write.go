@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
@@ -215,11 +216,25 @@ func (h *Handler) decodeBatch(x *rest.Exchange, raw []byte, now job.Time) (*comm
 func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw []byte) (*model.Template, error) {
 	template, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&template.Spec)
+	if err == nil && len(template.Without) > 0 && hasWithoutField(raw) { // an older node would not store it
+		err = h.CheckCommandSupported(x.Context(), new(command.SetDeclarations))
+	}
 	if err == nil {
 		err = h.SubmitHandler.AdmitTemplate(admission.Callback, x.Principal, x.Namespace, &template, nil, p)
 		template.Traceparent = h.SubmitHandler.SampleJob(x, &template.Spec)
 	}
 	return &template, err
+}
+
+// hasWithoutField reports whether a submission has that field itself. A zero delay or an empty ordering key only
+// implies it, and every cluster version accepts those.
+func hasWithoutField(raw []byte) bool {
+	for key := range jsonscan.Members(raw) {
+		if string(key) == `"without"` {
+			return true
+		}
+	}
+	return false
 }
 
 // decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them. It adds

@@ -102,6 +102,8 @@ func TestRollingUpgrade(t *testing.T) {
 	c := startRollingCluster(t, old)
 	defer c.startLoad()()
 	defer c.agent.startLoad()()
+	waitForDeclaredKey, stopDeclaredLoad := c.startDeclaredLoad()
+	defer stopDeclaredLoad()
 	finishLongJob := c.agent.startLongJob()
 	c.checkUnderEachLeader()
 
@@ -126,6 +128,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	c.startNode(0, next)
 	waitFor(t, "the gate to open", func() bool { return c.changedJobs.Load() > 0 })
+	waitForDeclaredKey()
 	c.checkUnderEachLeader()
 
 	// A rollback is now impossible. An attempt must fail clearly, and leave the data usable.
