@@ -122,7 +122,7 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 	}
 	res, err := h.ProposeChecked(x, 0, trigger, rejection)
 	if err != nil {
-		return nil, err
+		return nil, explainDuplicate(err, row)
 	}
 
 	// res.Job can be the ID of a workflow run or of a job, so check whether such a run exists. The

@@ -79,7 +79,7 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 		}
 		res, err := h.Propose(x, trigger)
 		if err != nil {
-			return nil, err
+			return nil, explainDuplicate(err, row)
 		}
 		resp.Jobs = res.Jobs
 	}
