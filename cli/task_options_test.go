@@ -4,17 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -92,6 +89,7 @@ var routeCases = map[string]routeCase{
 	}},
 	"batch": {submit: requests(`POST /v1/batches {"jobs":[$job]}`), refused: mergingOptions},
 	// The relay is a separate module. It sends each message in a bulk request, with an idempotency key.
+	// TestMessagesTakeTaskOptions in that module runs the relay itself.
 	"relay": {
 		submit: func(r *routeRun, d task.Definition[any, any]) {
 			message := api.Submission{Type: d.Type, Payload: json.RawMessage(userPayload), IdempotencyKey: d.Type}
@@ -189,19 +187,6 @@ func runParent(ctx context.Context, j *agent.Job[parentPlan]) (result any, err e
 	return nil, err
 }
 
-// declareByProtocol declares a task without the SDK, whose handlers cannot have Collect.
-func (r *routeRun) declareByProtocol(jobType, options string) {
-	dial := &websocket.DialOptions{HTTPClient: &http.Client{Transport: r.sim.Host.Transport()}, Subprotocols: []string{wire.SubprotocolJSON}}
-	conn, _, err := websocket.Dial(r.t.Context(), r.node.URL()+wire.ConnectPath, dial)
-	failOnError(r.t, err)
-	defer conn.CloseNow()
-
-	hello := fmt.Sprintf(`[{"hello":{"protocol":1,"id":"raw","slots":1,"capabilities":[{"type":%q}],"declarations":{%[1]q:%s}}}]`, jobType, options)
-	failOnError(r.t, conn.Write(r.t.Context(), websocket.MessageText, []byte(hello)))
-	_, _, err = conn.Read(r.t.Context()) // the welcome
-	failOnError(r.t, err)
-}
-
 func TestEveryOptionAndRouteHasACase(t *testing.T) {
 	t.Parallel()
 	for _, field := range api.SubmissionFields() {
@@ -257,10 +242,10 @@ func (r *routeRun) declareTasks() map[string]task.Definition[any, any] {
 		sendRequest(r.t, r.sim, r.node, "POST /v1/types/"+s.Type+"/pause {}")
 	}
 
-	r.declareByProtocol(tasks["collect"].Type, `{"collect":`+optionCases["collect"].value+`}`)
 	r.sim.StartAgent(agent.Config{ID: "worker", Slots: 8}, func(a *agent.Agent) {
 		agent.Handle(a, "parent", runParent)
 		agent.Handle(a, "doomed", func(context.Context, *agent.Job[any]) (any, error) { return nil, agent.Permanent(context.Canceled) })
+		agent.HandleCollected(a, tasks["collect"], func(context.Context, *agent.Job[[]any]) (any, error) { return 0, nil })
 		for option, definition := range tasks {
 			if option != "collect" {
 				agent.Handle(a, definition, func(context.Context, *agent.Job[any]) (any, error) { return 0, nil })

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,7 +44,7 @@ type HandlerFunc func(ctx context.Context, j *RawJob) (any, error)
 // The agent calls fn concurrently, so fn must be safe for concurrent use.
 //
 // Before a job first runs, it takes the task's value for each option that neither its submission nor its job type
-// has set. That excludes the options that act at submission, such as Unique and Delay.
+// has set. The cluster stores the task's options, so that also applies to the jobs that are submitted by name.
 //
 // The payload is decoded with encoding/json into the job's Args field, which has the type In. If
 // there is no payload, Args is the zero value. If In is job.JSON or json.RawMessage, Args holds the
@@ -63,7 +64,7 @@ type HandlerFunc func(ctx context.Context, j *RawJob) (any, error)
 //
 //   - The handler fn is nil.
 //   - The type or queue is not a valid name, or the type already has a handler.
-//   - The task sets Collect, whose jobs have a list of payloads instead of an In.
+//   - The task sets Collect, whose jobs have a list of payloads instead of an In. Use [HandleCollected].
 //   - Run or Close has been called.
 func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn func(ctx context.Context, j *Job[In]) (Out, error)) {
 	definition, isDefinition := any(t).(task.Definition[In, Out])
@@ -71,21 +72,47 @@ func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn 
 		definition.Type = name
 	}
 	if definition.Collect != nil {
-		panic("agent: the task " + definition.Type + " sets Collect, so its handler receives a list; handle a second definition with a slice payload and no Collect")
+		panic("agent: the task " + definition.Type + " sets Collect, so its handler receives a list; use HandleCollected")
 	}
+
+	decode := decodeTaskPayload[In]
+	if !isDefinition {
+		decode = func(j *RawJob, args *In) error { return decodePayload(j, args) }
+	}
+	handleDecoded(a, api.Submission(definition), decode, fn)
+}
+
+// HandleCollected is like [Handle], for a task that sets Collect. The job's Args field holds the collected payloads.
+//
+// Some jobs cannot be collected, such as a schedule's ticks. Args then holds their one payload, unless that payload
+// is a JSON array, which is always decoded as the list.
+//
+// HandleCollected panics if the task does not set Collect, and otherwise in the same cases as Handle.
+func HandleCollected[In, Out any](a *Agent, t task.Definition[In, Out], fn func(ctx context.Context, j *Job[[]In]) (Out, error)) {
+	if t.Collect == nil {
+		panic("agent: the task " + t.Type + " does not set Collect; use Handle")
+	}
+
+	handleDecoded(a, api.Submission(t), func(j *RawJob, args *[]In) error {
+		if bytes.HasPrefix(bytes.TrimSpace(j.Payload), []byte("[")) {
+			return decodeTaskPayload(j, args)
+		}
+		*args = make([]In, 1)
+		return decodeTaskPayload(j, &(*args)[0])
+	}, fn)
+}
+
+func handleDecoded[In, Out any](
+	a *Agent, definition api.Submission, decode func(*RawJob, *In) error, fn func(context.Context, *Job[In]) (Out, error),
+) {
 	if fn == nil {
 		panic("agent: the handler for job type " + definition.Type + " is nil")
 	}
 
-	a.registerHandler(api.Submission(definition), func(ctx context.Context, raw *RawJob) (any, error) {
+	a.registerHandler(definition, func(ctx context.Context, raw *RawJob) (any, error) {
 		j := &Job[In]{RawJob: raw}
-		if err := decodePayload(raw, &j.Args); err != nil {
+		if err := decode(raw, &j.Args); err != nil {
 			return nil, err
-		}
-		if isDefinition {
-			if err := rejectUnknownFields(raw.Payload, j.Args); err != nil {
-				return nil, err
-			}
 		}
 
 		// If middleware has changed the trace context, pass the new one on to the job's children.
@@ -119,6 +146,14 @@ func (a *Agent) registerHandler(definition api.Submission, h HandlerFunc) {
 			a.cfg.Queues = append(a.cfg.Queues, queue)
 		}
 	})
+}
+
+// decodeTaskPayload is like decodePayload, and also rejects unknown fields.
+func decodeTaskPayload[In any](j *RawJob, args *In) error {
+	if err := decodePayload(j, args); err != nil {
+		return err
+	}
+	return rejectUnknownFields(j.Payload, *args)
 }
 
 // decodePayload decodes the job's payload into args, which must be a pointer.
