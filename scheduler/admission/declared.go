@@ -3,7 +3,6 @@ package admission
 import (
 	"cmp"
 	"slices"
-	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
@@ -54,14 +53,11 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (_ *model.Spec, mi
 	}
 	fieldErrs = a.computeLimitKeys(spec, declared.FairnessKeyFrom)
 
-	// Stored work has no caller who could submit it again, so it runs without the key, and has a warning.
-	mayFail := !d.ByPattern && !d.InUpgrade && !isStoredWork(j)
-	if found&model.OptionOrdering != 0 && mayFail {
-		if rejection := a.declaredOrderingKey(spec, declared); rejection != nil {
-			missedOrder = "a retry runs the job without that key, because " + rejection.Error()
-		} else {
+	if found&model.OptionOrdering != 0 {
+		var isOrdered bool
+		isOrdered, missedOrder = a.orderEarlyJob(j, d, spec, declared)
+		if isOrdered {
 			taken |= model.OptionOrdering
-			missedOrder = "retry the job to run it with the key " + strconv.Quote(spec.OrderingKey)
 		}
 	}
 	if a.jobTypes.SchemaVersion() >= gate.Declarations {
@@ -83,25 +79,6 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (_ *model.Spec, mi
 		return nil, "", newRejection(codeInvalidValue, fieldErrs)
 	}
 	return spec, missedOrder, nil
-}
-
-// isStoredWork reports whether a stored definition has created j, rather than a client.
-func isStoredWork(j *model.Job) bool {
-	return j.Schedule != "" || j.RunStep != nil || j.CallbackOf != 0 || j.FailureOf != nil
-}
-
-// declaredOrderingKey gives an early job's spec the ordering key that its task declares. It returns the reason if
-// the job cannot have that key, and then leaves the spec unchanged.
-func (a *Admitter) declaredOrderingKey(spec *model.Spec, declared *model.Template) *Rejection {
-	ordered := *spec
-	ordered.KeyExpressions = slices.Clip(spec.KeyExpressions)
-	ordered.OrderingKey = declared.OrderingKey
-	ordered.OrderingKeyFrom = declared.OrderingKeyFrom
-	if fieldErrs := slices.Concat(a.computeLimitKeys(&ordered, ""), model.ValidateOrdering(&ordered)); len(fieldErrs) > 0 {
-		return newRejection(codeInvalidValue, fieldErrs)
-	}
-	*spec = ordered
-	return nil
 }
 
 // specWithDeclared returns a copy of j's spec with the options in taken. It evaluates no key expressions.
