@@ -81,7 +81,7 @@ The following flags take comma-separated options. For details, see
 				return err
 			}
 
-			keepEmptyOptions(cmd, &submission)
+			keepZeroDelay(cmd, &submission)
 			if err := f.fillPayload(a, cmd, &submission, args); err != nil {
 				return err
 			}

@@ -42,7 +42,7 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 			if err := flagtypes.RejectExplicitZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
-			keepEmptyOptions(cmd, (*api.Submission)(&def.Template))
+			keepZeroDelay(cmd, (*api.Submission)(&def.Template))
 			if err := f.fillDefinition(a, cmd, &def, args); err != nil {
 				return err
 			}
