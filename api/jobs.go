@@ -159,8 +159,9 @@ type JobPart struct {
 	// Missing is the number of output bytes that were skipped at this point because they are no longer
 	// available.
 	Missing int64 `json:"missing,omitempty"`
-	// Discard is the number of bytes at the end of this attempt's output that the next attempt replaces: those
-	// since the last completed step, including any that were missing.
+	// Discard is the number of bytes at the end of the output so far that the next attempt replaces, including any
+	// that were missing. They are those since the last completed step or checkpoint. After a retry from a step, they
+	// can include the output of earlier attempts.
 	Discard int64 `json:"discard,omitempty"`
 	// End is how the job finished. This is the last event of the stream.
 	End *JobEnd `json:"end,omitempty"`

@@ -11,7 +11,8 @@ type WatchTokenRequest struct {
 	// TTL is how long the token works. The default is one hour, and the maximum is 24 hours. The token
 	// expires no later than the token or session that creates it.
 	TTL job.Duration `json:"ttl,omitempty"`
-	// Output reports whether the token also reveals a job's live output. A run has no live output.
+	// Output reports whether the token also reveals a job's output, including what the job sent before the token
+	// was created. A run has no streamed output.
 	Output bool `json:"output,omitempty"`
 	// Result reports whether the token also reveals the result.
 	Result bool `json:"result,omitempty"`

@@ -81,6 +81,9 @@ func TestBackupHasNoTraceOfDeletedJobs(t *testing.T) {
 					s.CorrelationID = correlationID
 				})).Job
 				h.MustApply(&command.AppendLog{Job: id, Fence: h.Dispatch(id), Lines: []job.LogLine{{Seq: 1, Time: 1000, Text: log}}})
+				var output model.OutputBatch
+				output.Append(model.OutputValue{Data: fmt.Appendf(nil, `"%x"`, random(min(tc.size, 4000)))})
+				h.MustApply(&command.AppendOutput{Job: id, Fence: h.Job(id).Fence, Batches: []model.OutputBatch{output}})
 				all = append(all, id)
 				finishes[id] = &command.FinishAttempt{
 					Job:           id,
@@ -95,6 +98,7 @@ func TestBackupHasNoTraceOfDeletedJobs(t *testing.T) {
 					deleted.add("payload", payload)
 					deleted.add("result", result)
 					deleted.add("log", []byte(log))
+					deleted.add("output", output.Values)
 					deleted.add("metadata", []byte(metadata))
 					deleted.add("correlation ID", []byte(correlationID))
 				}

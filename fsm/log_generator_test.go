@@ -297,6 +297,10 @@ func (a *logGenerator) randomCommand() command.Command {
 			Timeout: job.Duration(a.rng.IntN(3)), Children: []command.Child{child, child},
 		}
 	case 13:
+		if a.oneIn(3) {
+			batches := machinetest.OutputBatches(int64(10*a.rng.IntN(50)), 1+a.rng.IntN(3000), 10)
+			return &command.AppendOutput{Job: id, Fence: a.randomFence(id), Batches: batches, Stop: a.oneIn(10)}
+		}
 		return &command.AppendLog{Job: id, Fence: a.randomFence(id), Lines: machinetest.LogLines(1+a.rng.IntN(50), a.rng.IntN(30), a.rng.IntN(400))}
 	case 14, 15, 16, 17, 18:
 		return a.randomFinish(a.jobInState(job.Dispatched, job.Running))

@@ -127,8 +127,8 @@ type Attempt struct {
 	Error   *Failure `json:"error,omitempty" msg:"er,omitempty"`
 	// OutputBytes is the size of the output that the handler streamed, in bytes.
 	OutputBytes int64 `json:"output_size,omitempty" msg:"se,omitempty"`
-	// KeptOutputBytes is the size of the output when the attempt last completed a step's function, or continued as
-	// new. The next attempt replaces only the output after that point.
+	// KeptOutputBytes is the size of the output when the attempt last completed a step's function, saved a
+	// checkpoint or continued as new. The next attempt replaces only the output after that point.
 	KeptOutputBytes int64 `json:"output_kept,omitempty" msg:"ok,omitempty"`
 	// HasLog is set once the attempt has a log.
 	HasLog bool `json:"has_log,omitempty" msg:"lg,omitempty"`

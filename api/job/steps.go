@@ -121,6 +121,11 @@ type Step struct {
 	At Time `json:"at" msg:"a"`
 	// Epoch is part of the idempotency key of a failed function, which a manual retry keeps.
 	Epoch int `json:"epoch,omitempty" msg:"ep,omitempty"`
+	// OutputAttempt is the attempt in which the job's kept output ended when the step's function succeeded. A retry
+	// from the next step replaces the output after that point. Omitted if the job had no output.
+	OutputAttempt int `json:"output_attempt,omitempty" msg:"oa,omitempty"`
+	// OutputBytes is the size of that attempt's kept output at the time.
+	OutputBytes int64 `json:"output_size,omitempty" msg:"ob,omitempty"`
 	// Previous is the name of the step with the preceding number. Omitted for the steps in a job's `done` list.
 	Previous string `json:"previous,omitempty" msg:"pv,omitempty"`
 }

@@ -58,7 +58,7 @@ func sampleCommands() []Command {
 		&ExtendLease{Job: 1, Fence: 2, Lease: 3},
 		&ReleaseJob{Job: 1, Fence: 2, ExpectedRev: 3},
 		&MarkKeptRunning{Job: 1, Fence: 2, AgentKey: "a"},
-		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
+		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}, OutputBytes: 5},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
 		&FinishAttempt{HandlerResult: job.HandlerResult{Warning: "w", ResultDiscarded: true, Result: job.JSON(`1`), ResultBytes: []byte{1}}, HeldUntil: 7, Locks: []string{"k"}, Shielded: true, Unhandled: 2, Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, RunMicros: 6, AwaitedSlot: true, ErrorPattern: "p", RateRefunds: []RateRefund{{Key: "k", Micros: 6}}, Waits: []string{"s"}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
 		&Cancel{Force: true, Job: 1, Reason: "r", ExpectedRev: 3, TargetErrorKind: "k"},

@@ -34,6 +34,12 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 
 		c.balance.SubtractLogHead(attempt)
 		c.subtractBytes(manifest.Namespace, record.StoredLogSize(manifest), notLive)
+		if attempt == record.OutputKey(attempt.Job) {
+			if !c.addOutputManifest(manifest) {
+				return fmt.Errorf("the output of job %d has inconsistent offsets or byte counts", attempt.Job)
+			}
+			return nil
+		}
 		if !c.addLogManifest(manifest, attempt.Fence) {
 			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", attempt.Job)
 		}
@@ -90,6 +96,13 @@ func (c *checker) checkLogChunks(ctx context.Context, v *dbView) error {
 		chunk, err := database.DecodeRow[model.LogChunk](r, &id)
 		if err != nil {
 			return err
+		}
+
+		if chunk.Output != nil {
+			if !c.subtractOutputChunk(id, chunk.Output) {
+				return fmt.Errorf("output chunk %d is damaged", id)
+			}
+			return nil
 		}
 
 		summary := logChunkSummary{id: id, fence: chunk.Fence, lineCount: len(chunk.Lines)}

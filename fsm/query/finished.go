@@ -159,13 +159,20 @@ func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (
 	return work, nil
 }
 
-// separateLogBytes returns the size of the logs that are stored outside j's row.
+// separateLogBytes returns the size of the logs and the output that are stored outside j's row.
 func (rd *Reader) separateLogBytes(ctx context.Context, j *model.Job) (bytes int64, _ error) {
+	var keys []record.AttemptKey
 	for i := range j.Attempts {
-		if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
-			continue
+		if j.Attempts[i].HasLog && !record.HasInlineLog(j, i) {
+			keys = append(keys, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
 		}
-		log, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+	}
+	if j.HasStoredOutput {
+		keys = append(keys, record.OutputKey(j.ID))
+	}
+
+	for _, key := range keys {
+		log, err := rd.live.Tables.LogHeads.Get(ctx, key)
 		if err != nil {
 			return 0, err
 		}

@@ -16,6 +16,9 @@ type AttemptKey struct {
 	Fence job.Fence
 }
 
+// OutputKey returns the key of the LogManifest that lists a job's stored output. No attempt has its fencing token.
+func OutputKey(id job.ID) AttemptKey { return AttemptKey{Job: id} }
+
 // TickKey identifies an entry in the history of a schedule.
 //
 //msgp:ignore TickKey
@@ -27,6 +30,8 @@ type TickKey struct {
 // LogManifest describes the log of an attempt and lists its chunks. A log that grows too long keeps its
 // first lines (the head) and its latest lines (the tail). LogManifest records how much was dropped
 // between them.
+//
+// The manifest of a job's stored output has only Namespace, Chunks and TailBytes.
 type LogManifest struct {
 	// Namespace is the namespace whose stored_bytes quota the log counts toward.
 	Namespace string `msg:"ns,omitempty"`
@@ -60,6 +65,10 @@ type LogChunkRef struct {
 	// this chunk or within it.
 	DroppedLines int64 `msg:"c,omitempty"`
 	DroppedBytes int64 `msg:"cb,omitempty"`
+	// Attempt, Offset and End locate a chunk of stored output. Such a chunk has no lines.
+	Attempt int   `msg:"a,omitempty"`
+	Offset  int64 `msg:"o,omitempty"`
+	End     int64 `msg:"e,omitempty"`
 }
 
 // QueueInfo is a queue with its number of jobs in each state.

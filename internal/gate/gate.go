@@ -60,4 +60,7 @@ const (
 	Sagas = 3
 	// StepBuilds stores the build of the handler that last recorded a step of a job.
 	StepBuilds = 3
+	// StoredOutput stores the JSON output of jobs. It also lets a checkpoint keep output, and a retry from a step
+	// replace it.
+	StoredOutput = 3
 )

@@ -11,18 +11,44 @@ import (
 // MarshalMsg implements msgp.Marshaler
 func (z *LogChunk) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "f"
-	o = append(o, 0x82, 0xa1, 0x66)
-	o = msgp.AppendUint64(o, uint64(z.Fence))
-	// string "l"
-	o = append(o, 0xa1, 0x6c)
-	o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
-	for za0001 := range z.Lines {
-		o, err = (*jobcodec.LogLine)(&z.Lines[za0001]).MarshalMsg(o)
-		if err != nil {
-			err = msgp.WrapError(err, "Lines", za0001)
-			return
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Output == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		// string "l"
+		o = append(o, 0xa1, 0x6c)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
+		for za0001 := range z.Lines {
+			o, err = (*jobcodec.LogLine)(&z.Lines[za0001]).MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Lines", za0001)
+				return
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			if z.Output == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Output.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Output")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -75,6 +101,23 @@ func (z *LogChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "o":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Output = nil
+			} else {
+				if z.Output == nil {
+					z.Output = new(OutputBatch)
+				}
+				bts, err = z.Output.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Output")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -92,6 +135,12 @@ func (z *LogChunk) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Lines {
 		s += (*jobcodec.LogLine)(&z.Lines[za0001]).Msgsize()
+	}
+	s += 2
+	if z.Output == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Output.Msgsize()
 	}
 	return
 }

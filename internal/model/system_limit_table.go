@@ -70,6 +70,7 @@ func SystemLimits() []job.SystemLimit {
 		count("operation_rate", job.MaxOperationRate, "The maximum value of a bulk operation's per_second field, in jobs per second."),
 		size("operation_filter", job.MaxFilterBytes, "The maximum length of a bulk operation's filter."),
 		size("short_reason", job.MaxShortReasonBytes, "The maximum length of the reason that a bulk or batch cancellation stores in each job."),
+		size("stored_output", job.MaxStoredOutputBytes, "The amount of a job's latest JSON output that is stored."),
 		count("steps", job.MaxSteps, "The maximum number of durable steps in a job."),
 		count("race_waits", job.MaxRaceWaits, "The maximum number of signals and timers in one race."),
 		count("pending_steps", job.MaxPendingSteps, "The maximum number of unfinished sleeps, waits and child steps in a job."),

@@ -15,7 +15,7 @@ type WatchToken struct {
 	// Either Job or Run is set.
 	Job job.ID `msg:"j,omitempty"`
 	Run job.ID `msg:"r,omitempty"`
-	// Output and Result report whether the token also reveals the live output and the result.
+	// Output and Result report whether the token also reveals the job's output and the result.
 	Output    bool     `msg:"o,omitempty"`
 	Result    bool     `msg:"re,omitempty"`
 	CreatedBy string   `msg:"cb,omitempty"`

@@ -81,7 +81,7 @@ var otherFields = map[string]string{
 	"set only with HeldUntil":               "HeldOutcome",
 	"derived from the agent":                "AgentLost",
 	"binds only a child or saved progress":  "PinnedVersion",
-	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes InlineLogs FailureHandler",
+	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes HasStoredOutput OutputStopped InlineLogs FailureHandler",
 	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes OrderingKeyFrom JobAhead JobBehind Unset FromTask IgnoredOptions PayloadVersion",
 }
 

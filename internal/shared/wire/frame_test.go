@@ -76,6 +76,8 @@ func messagesOfEveryKind() []Message {
 		{Step: &Step{Job: 1, Fence: 2, Name: "charge", Result: job.JSON(`{"a":1}`), Error: &Failure{Kind: "k", Message: "m"}, Wait: &StepWait{Signal: "n", TimeoutMillis: 5}}},
 		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", RejectionReason: "r", Pending: true, RemainingMillis: 5, Replay: true, Outcome: &CompletedStep{Number: 1, Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m", Step: "s"}}}},
 		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", Unknown: &UnknownOutcome{MayRunMillis: 5}, SnoozeMillis: 5, Waits: []string{"s"}}},
+		{StoreOutput: &StoreOutput{Job: 1, Fence: 2, Batches: []OutputBatch{{Offset: 3, End: 5, Values: []byte{1, 0, '7'}}}, Stop: true}},
+		{StoreOutputAck: &StoreOutputAck{Job: 1, Fence: 2, End: 5, Stopped: true}},
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
 		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},

@@ -36,12 +36,15 @@ const (
 	KindTwinAck       Kind = 29
 	KindStep          Kind = 30
 	KindStepAck       Kind = 31
+
+	KindStoreOutput    Kind = 32
+	KindStoreOutputAck Kind = 33
 )
 
 // RouteMask is the set of destinations for a kind of message.
 type RouteMask uint8
 
-// The destinations of messages. All except ToAgent apply to messages that an agent sends.
+// The destinations of messages. All except ToAgent and BetweenNodes apply to messages that an agent sends.
 const (
 	// ToSession marks messages that the agent's node handles itself.
 	ToSession RouteMask = 1 << iota
@@ -56,6 +59,8 @@ const (
 	ToMessageSubscribers
 	// ToAgent marks messages that a node sends to an agent.
 	ToAgent
+	// BetweenNodes marks messages that only an agent's node and the leader exchange.
+	BetweenNodes
 )
 
 // kindTable holds the wire name and the route of each kind. All forwarding code looks up routes in
@@ -96,6 +101,9 @@ var kindTable = [...]struct {
 	KindTwinAck:       {"twin_ack", ToLeader | ToAgent},
 	KindStep:          {"step", ToLeader},
 	KindStepAck:       {"step_ack", ToAgent},
+
+	KindStoreOutput:    {"store_output", BetweenNodes},
+	KindStoreOutputAck: {"store_output_ack", BetweenNodes},
 }
 
 // String returns the kind's name in a frame, such as "hello". It returns "" for the zero value.
@@ -153,6 +161,8 @@ func (m *Message) countKinds() (first Kind, total int) {
 	count(m.TwinAck != nil, KindTwinAck)
 	count(m.Step != nil, KindStep)
 	count(m.StepAck != nil, KindStepAck)
+	count(m.StoreOutput != nil, KindStoreOutput)
+	count(m.StoreOutputAck != nil, KindStoreOutputAck)
 
 	return first, total
 }

@@ -643,7 +643,7 @@ export interface components {
              * @description The job to watch, which may have finished.
              */
             job?: AnyID;
-            /** @description Whether the token also reveals a job's live output. A run has no live output. */
+            /** @description Whether the token also reveals a job's output, including what the job sent before the token was created. A run has no streamed output. */
             output?: boolean;
             /** @description Whether the token also reveals the result. */
             result?: boolean;

@@ -272,7 +272,7 @@ export interface components {
             outcome?: "completed" | "failed" | "timed_out" | "lost" | "revoked" | "cancelled" | "snoozed" | "suspended" | "replay" | "not_ready";
             /**
              * Format: int64
-             * @description The size of the output when the attempt last completed a step's function, or continued as new. The next attempt replaces only the output after that point.
+             * @description The size of the output when the attempt last completed a step's function, saved a checkpoint or continued as new. The next attempt replaces only the output after that point.
              */
             outputKept?: number;
             /**
@@ -2664,6 +2664,16 @@ export interface components {
              * @description The step's position in the order of finishing, starting at 1.
              */
             number: number;
+            /**
+             * Format: int64
+             * @description The attempt in which the job's kept output ended when the step's function succeeded. A retry from the next step replaces the output after that point. Omitted if the job had no output.
+             */
+            outputAttempt?: number;
+            /**
+             * Format: int64
+             * @description The size of that attempt's kept output at the time.
+             */
+            outputSize?: number;
             /** @description The name of the step with the preceding number. Omitted for the steps in a job's `done` list. */
             previous?: string;
             /** @description The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure. */

@@ -20,7 +20,7 @@ import (
 // command. Being cleanup, a retry or accepted work is not a reason.
 var commandsByBound = map[string]string{
 	"checked against stored_bytes":                   "record_tick trigger_schedule signal_job continue_job send_run_message",
-	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step start_wait end_waits allow_cleanup update_saga finish_attempt hand_back",
+	"limited by the maximum size of an admitted job": "append_log append_output save_checkpoint save_step start_wait end_waits allow_cleanup update_saga finish_attempt hand_back",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
 	"checked against both":                              "submit submit_all create_batch edit_job retry_dead_letters advance_operation set_workflow start_run advance_run start_children",

@@ -50,6 +50,7 @@ func TestStoredBytesQuota(t *testing.T) {
 	// Accepted work continues over the quota.
 	fence := h.Dispatch(id)
 	wantGrowth(&command.AppendLog{Job: id, Fence: fence, Lines: machinetest.LogLines(1, 2, 5000)}, 10_000)
+	wantGrowth(&command.AppendOutput{Job: id, Fence: fence, Batches: machinetest.OutputBatches(0, 2, 5000)}, 10_000)
 	wantGrowth(&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 1, Data: tenKilobytes}, 10_000)
 	wantGrowth(&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 2, Data: []byte("1")}, -10_000)
 	wantGrowth(&command.SaveStep{Job: id, Fence: fence, Name: "a", Result: tenKilobytes}, 10_000)

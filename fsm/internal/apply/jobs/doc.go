@@ -6,4 +6,5 @@
 //   - control.go, edit.go, pause.go, operation.go: an operator's changes
 //   - step*.go: durable steps
 //   - log*.go: job logs
+//   - output*.go: stored output, and the part of it that a retry keeps
 package jobs

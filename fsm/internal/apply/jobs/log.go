@@ -15,7 +15,8 @@ import (
 )
 
 // LogApplier owns the logs of attempts. A log starts in its job's row, and moves to chunks permanently
-// when it grows too long. The methods identify an attempt by its index in j.Attempts.
+// when it grows too long. The methods identify an attempt by its index in j.Attempts. It also owns
+// the stored output of jobs, which uses the same tables (output.go).
 type LogApplier struct {
 	*entry.Context
 	chunks         *rowcache.Table[int64, model.LogChunk]
@@ -29,7 +30,7 @@ type LogApplier struct {
 }
 
 func (a *LogApplier) commands() []entry.Handler {
-	return []entry.Handler{entry.WithResult(a.appendLog)}
+	return []entry.Handler{entry.WithResult(a.appendLog), entry.NoResult(a.appendOutput)}
 }
 
 // LateLogGraceMillis is how long after the end of an attempt its log lines are still accepted. The
@@ -72,11 +73,15 @@ func (a *LogApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *
 
 	for i := range j.Attempts {
 		attempt := &j.Attempts[i]
-		isOpen := !j.Trimmed && (attempt.FinishedAt == 0 || a.Now-attempt.FinishedAt <= LateLogGraceMillis)
 		isWriter := c.Agent != "" && attempt.Agent == c.Agent && attempt.Fence == c.Fence
-		if isOpen && isWriter {
+		if isWriter && a.acceptsLateReports(j, attempt) {
 			return j, i, nil
 		}
 	}
 	return nil, 0, fact.StaleFence.Reject()
+}
+
+// acceptsLateReports reports whether an attempt of j may still add log lines and output.
+func (a *LogApplier) acceptsLateReports(j *model.Job, attempt *job.Attempt) bool {
+	return !j.Trimmed && (attempt.FinishedAt == 0 || a.Now-attempt.FinishedAt <= LateLogGraceMillis)
 }

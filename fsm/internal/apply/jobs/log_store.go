@@ -112,7 +112,11 @@ func (a *LogApplier) deleteChunks(j *model.Job, i int) {
 	if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
 		return
 	}
-	key := record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence}
+	a.deleteManifest(record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+}
+
+// deleteManifest removes a manifest, if it exists, and its chunks.
+func (a *LogApplier) deleteManifest(key record.AttemptKey) {
 	head := entry.Load(a.heads.Get, key)
 	if head == nil {
 		return

@@ -752,7 +752,7 @@ export interface components {
             outcome?: "completed" | "failed" | "timed_out" | "lost" | "revoked" | "cancelled" | "snoozed" | "suspended" | "replay" | "not_ready";
             /**
              * Format: int64
-             * @description The size of the output when the attempt last completed a step's function, or continued as new. The next attempt replaces only the output after that point.
+             * @description The size of the output when the attempt last completed a step's function, saved a checkpoint or continued as new. The next attempt replaces only the output after that point.
              */
             output_kept?: number;
             /**
@@ -5960,6 +5960,16 @@ export interface components {
              * @description The step's position in the order of finishing, starting at 1.
              */
             number: number;
+            /**
+             * Format: int64
+             * @description The attempt in which the job's kept output ended when the step's function succeeded. A retry from the next step replaces the output after that point. Omitted if the job had no output.
+             */
+            output_attempt?: number;
+            /**
+             * Format: int64
+             * @description The size of that attempt's kept output at the time.
+             */
+            output_size?: number;
             /** @description The name of the step with the preceding number. Omitted for the steps in a job's `done` list. */
             previous?: string;
             /** @description The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure. */
@@ -7002,7 +7012,7 @@ export interface components {
              * @description The job to watch, which may have finished.
              */
             job?: number;
-            /** @description Whether the token also reveals a job's live output. A run has no live output. */
+            /** @description Whether the token also reveals a job's output, including what the job sent before the token was created. A run has no streamed output. */
             output?: boolean;
             /** @description Whether the token also reveals the result. */
             result?: boolean;

@@ -112,8 +112,8 @@ class Attempt(Record):
     outcome: Literal["completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed", "suspended", "replay", "not_ready"] | None
     """How the attempt finished. Omitted while it is in progress."""
     output_kept: int | None
-    """The size of the output when the attempt last completed a step's function, or continued as new. The
-    next attempt replaces only the output after that point."""
+    """The size of the output when the attempt last completed a step's function, saved a checkpoint or
+    continued as new. The next attempt replaces only the output after that point."""
     output_size: int | None
     """The size of the output that the handler streamed, in bytes."""
     released: bool
@@ -1679,6 +1679,11 @@ class Step(Record):
     """The name of the step."""
     number: int
     """The step's position in the order of finishing, starting at 1."""
+    output_attempt: int | None
+    """The attempt in which the job's kept output ended when the step's function succeeded. A retry from the
+    next step replaces the output after that point. Omitted if the job had no output."""
+    output_size: int | None
+    """The size of that attempt's kept output at the time."""
     previous: str | None
     """The name of the step with the preceding number. Omitted for the steps in a job's `done` list."""
     result: Any
