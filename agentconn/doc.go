@@ -11,6 +11,7 @@
 //
 //   - It validates and truncates messages.
 //   - It batches log lines and progress, and streams them to subscribers.
+//   - It batches the JSON output of jobs, and sends it ahead of each step, checkpoint and result.
 //   - It tracks the attempts that each agent holds, so that it can report them to a new leader.
 //
 // A session has one reader goroutine. While its queue is not empty, it also has a writer goroutine:
@@ -61,7 +62,8 @@
 //	mask.go            masking the values of secrets in an attempt's messages
 //	closed_sessions.go repeats the end of a session; rejects.go repeats rejects
 //	log_batcher.go     batching and rate limiting of job logs; log_subscriber.go streams them live
-//	job_output.go      streamed job output and its flow control
+//	job_output.go      streamed job output and its flow control; output_reader.go reads it
+//	output_storage.go  sends that output to the leader; unstored_output.go holds it until it is stored
 //	calls.go           calls to agents; call_input.go streams their input
 //	user_messages.go   messages to and from agents
 //	payloads.go        the memory of outgoing calls and messages; large_frames.go limits incoming frames

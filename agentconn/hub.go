@@ -49,8 +49,13 @@ type Config struct {
 	// It returns ErrSecretsUnknown if they cannot be determined. After any other error, the hub closes
 	// the session, and the agent resends its messages. If it is nil, such attempts have no secrets.
 	AttemptSecrets func(ctx context.Context, namespace string, id job.ID, fence job.Fence) (jobType string, values map[string]string, err error)
-	Log            *slog.Logger
-	Registerer     prometheus.Registerer
+	// RunsAttempt reports whether the replicated state shows the agent as the owner of an unfinished attempt. If
+	// it is nil, the hub drops the output of an attempt that ended before its agent connected.
+	RunsAttempt func(ctx context.Context, agentKey string, id job.ID, fence job.Fence) bool
+	// StoresOutput reports whether the cluster stores the output of jobs. If it is nil, the cluster does not.
+	StoresOutput func() bool
+	Log          *slog.Logger
+	Registerer   prometheus.Registerer
 
 	// MaxSessions is the maximum number of agent connections to this node. The default is 20,000.
 	MaxSessions int
@@ -68,13 +73,16 @@ type Config struct {
 	// rejected. The default is 64 MiB.
 	MaxSendQueueBytes int
 	// MaxRetainedOutputBytes limits the streamed job output that the hub keeps for readers that
-	// attach later. The default is 64 MiB.
+	// attach later, and until the leader has stored it. The default is 64 MiB.
 	MaxRetainedOutputBytes int
 }
 
 func (c Config) withDefaults() Config {
 	if c.NodeURLs == nil {
 		c.NodeURLs = func() []string { return nil }
+	}
+	if c.StoresOutput == nil {
+		c.StoresOutput = func() bool { return false }
 	}
 	c.Log = obs.OrDiscard(c.Log)
 	if c.LeaderCongested == nil {
@@ -182,6 +190,7 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 			if env.Messages[j].Welcome != nil {
 				h.routeAgentTo(s)
 			}
+			s.observeLeaderMessage(&env.Messages[j])
 		}
 		if len(env.Messages) > 0 {
 			s.sendToAgent(env.Messages)

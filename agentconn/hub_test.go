@@ -136,7 +136,7 @@ func TestSessionLifecycle(t *testing.T) {
 		fixture.deliverToSession(up, wire.Message{Welcome: given})
 		assertJSONEqual(t, "welcome", a.mustReadFrame(t), []wire.Message{{Welcome: &wire.Welcome{
 			SessionID: up.Session, NodeID: "n1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
-			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts,
+			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts, ResendOutput: true,
 		}}})
 		if given.SessionID != "" {
 			t.Error("the hub modified the leader's welcome in place")

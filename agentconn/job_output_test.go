@@ -13,7 +13,7 @@ func TestLossyReaderReceivesOutputWhileBufferIsFull(t *testing.T) {
 	s, _ := newDetachedSession(wire.Msgpack)
 	s.hub.jobOutputs.maxTotalBytes = outputOverheadBytes
 	r := s.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Lossy: true, AttemptEnded: true})
-	s.storeOutput(attemptKey{1, 2}, 0, wire.Chunk{Bytes: []byte("word")})
+	s.bufferOutput(attemptKey{1, 2}, 0, wire.Chunk{Bytes: []byte("word")})
 	if c, err := r.Next(t.Context()); string(c.Bytes) != "word" || len(r.output.chunks) != 0 {
 		t.Errorf("got %q, %v and %d retained chunks; want the output to be read and then discarded", c.Bytes, err, len(r.output.chunks))
 	}

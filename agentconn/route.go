@@ -12,6 +12,9 @@ import (
 // closeReason if the session must end.
 func (s *session) handleMessages(ctx context.Context, msgs []wire.Message) *closeReason {
 	forLeader, reason := s.routeMessages(ctx, msgs)
+	if output := s.takeDueOutput(); len(output) > 0 {
+		forLeader = append(output, forLeader...)
+	}
 	if len(forLeader) == 0 {
 		return reason
 	}
@@ -59,8 +62,14 @@ func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLe
 			continue
 		}
 
-		if kind == wire.KindResult {
+		switch {
+		case m.Result != nil:
 			s.endOutput(m.Result)
+			s.markOutputDue(attemptKey{m.Result.Job, m.Result.Fence})
+		case m.Step != nil:
+			s.markOutputDue(attemptKey{m.Step.Job, m.Step.Fence})
+		case m.Checkpoint != nil:
+			s.keepOutputBefore(m.Checkpoint)
 		}
 		if kept < i {
 			msgs[kept] = *m

@@ -186,6 +186,7 @@ func (r *transcriptReplay) replayAndCheckNodeFrame(t *testing.T, want []wire.Mes
 	for i := range got {
 		if w := got[i].Welcome; w != nil && w.SessionID == r.openSessionEnvelope.Session {
 			w.SessionID = "SESSION"
+			w.ResendOutput = false // the transcripts leave out the optional features that they do not use
 		}
 	}
 	assertJSONEqual(t, "frame", got, want)

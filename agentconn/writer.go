@@ -67,6 +67,8 @@ func (s *session) enqueue(msgs []wire.Message) {
 			s.attempts.untrack(wire.AssignedAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 		case m.Cancel != nil && m.Cancel.Revoked:
 			s.attempts.untrack(wire.AssignedAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
+		case m.StoreOutputAck != nil:
+			continue // it is meant for this node
 		case m.Nodes != nil && !s.welcomeSent:
 			continue // the welcome will include the node URLs
 		case m.Dispatch != nil && !s.welcomeSent:
@@ -118,6 +120,7 @@ func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 	w.NodeID = s.hub.cfg.NodeID
 	w.NodeURLs = s.hub.cfg.NodeURLs()
 	w.Name = s.assignedName
+	w.ResendOutput = true
 
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = maxMissedHeartbeats * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond

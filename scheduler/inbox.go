@@ -108,9 +108,11 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 		t.handleProgress(a, m.Progress, now, fx)
 	case m.Log != nil:
 		t.handleLog(a, m.Log, now, fx)
-	case m.Checkpoint != nil:
+	case m.StoreOutput != nil:
+		t.handleOutput(env, a, m.StoreOutput, fx)
+	case m.Checkpoint != nil && !t.followsDroppedOutput(env, m.Checkpoint.Job):
 		t.reportProposer.handleCheckpoint(a, m.Checkpoint, fx)
-	case m.Step != nil:
+	case m.Step != nil && !t.followsDroppedOutput(env, m.Step.Job):
 		t.reportProposer.handleStep(a, m.Step, &t.outcomePolicy, fx)
 	case m.Twin != nil && isCurrentSession:
 		t.reportProposer.handleTwinReport(a, m.Twin, fx)

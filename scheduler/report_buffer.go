@@ -12,7 +12,7 @@ import (
 )
 
 // reportProposer proposes the reports that agents send while they work. A report contains log lines
-// (logs.go), a checkpoint, a step (steps.go) or a twin update (twins.go).
+// (logs.go), output (output.go), a checkpoint, a step (steps.go) or a twin update (twins.go).
 //
 // reportProposer also limits the memory used by uncommitted reports. If a report does not fit, it
 // is dropped, and the agent resends it later.
@@ -55,6 +55,9 @@ func (rp *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *def
 	att.savingCheckpoint = true
 	rp.usedBytes += size
 	save := &command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}
+	if m.OutputBytes != nil {
+		save.OutputBytes = *m.OutputBytes
+	}
 	fx.queueProposal(save, func(r command.Result, err error, fx *deferredEffects) {
 		att.savingCheckpoint = false
 		rp.usedBytes -= size

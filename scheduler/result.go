@@ -53,6 +53,8 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	case att.phase.finishingOrFinished(): // the response depends on the outcome that is being committed
 		att.duplicateResults = append(att.duplicateResults, duplicate)
 		return
+	case t.followsDroppedOutput(&from, res.Job):
+		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result
 	}

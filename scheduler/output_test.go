@@ -1,0 +1,59 @@
+package scheduler
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/wire"
+)
+
+func storeOutputMessage(d *wire.Dispatch) wire.Message {
+	var batch model.OutputBatch
+	batch.Append(model.OutputValue{Data: job.JSON(`"token"`)})
+	return wire.Message{StoreOutput: &wire.StoreOutput{Job: d.Job, Fence: d.Fence, Batches: []wire.OutputBatch{wire.OutputBatch(batch)}}}
+}
+
+func TestReportsWaitForDroppedOutput(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{MaxPendingLogBytes: 300}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		id := h.submitJob(model.Spec{})
+		d := a.acceptOnlyDispatch()
+		output := storeOutputMessage(d)
+		checkpoint := wire.Message{Checkpoint: &wire.Checkpoint{Job: d.Job, Fence: d.Fence, Seq: 1, OutputBytes: new(int64(8))}}
+		result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
+
+		// The log line takes the memory that the output needs.
+		line := wire.LogLine{Seq: 1, Text: string(make([]byte, 250))}
+		a.sendMessages(wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{line}}}, output, checkpoint, result)
+		if j := h.getJob(id); j.HasStoredOutput || j.Checkpoint != nil || !j.State.Active() {
+			t.Fatalf("got the state %s, output %t and the checkpoint %v; want nothing recorded", j.State, j.HasStoredOutput, j.Checkpoint)
+		}
+
+		a.sendMessages(output, checkpoint, result)
+		if j := h.wantJobState(id, job.Completed); !j.HasStoredOutput || j.Attempts[0].KeptOutputBytes != 8 {
+			t.Errorf("got output %t and %d kept bytes after the resend, want 8 stored and kept", j.HasStoredOutput, j.Attempts[0].KeptOutputBytes)
+		}
+	})
+}
+
+func TestOnlyTheOwnerStoresOutput(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		owner := h.connectAgent("owner", 1)
+		id := h.submitJob(model.Spec{})
+		d := owner.acceptOnlyDispatch()
+		h.connectAgent("other", 1).sendMessages(storeOutputMessage(d))
+		if h.getJob(id).HasStoredOutput {
+			t.Fatal("another agent stored output")
+		}
+
+		h.mustApply(&command.FinishAttempt{Job: id, Fence: d.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		owner.sendMessages(storeOutputMessage(d))
+		if !h.getJob(id).HasStoredOutput {
+			t.Error("the owner's output was not stored just after its attempt had ended")
+		}
+	})
+}
