@@ -19,14 +19,16 @@ func newJobWatchCmd(a *app) *cobra.Command {
 		Short: "Stream a job's state, log, progress and output",
 		Long: `Stream a job's state changes, log, progress and output until the job finishes. The output
 is the data that the handler sends while it runs. It is written to stdout, and everything
-else to stderr.
+else to stderr. The last 1 MiB of JSON output is stored, so you can also read it after the job
+has finished. Raw bytes are available only until a minute after their attempt ends.
 
 If you read the output more slowly than the handler sends it, the handler has to wait. Pass
 --drop-if-slow to drop output instead.
 
 The exit code is 0 if the job completed, and 3 if it finished in any other state. It is 1 if
 the job completed, but output is missing or masked, or includes output that a retry replaced.
-A retry replaces the output since the last completed step, or all of it if there is none.
+A retry replaces the output since the last completed step or checkpoint, or all of it if there
+is none.
 
 With --raw, the command stops as soon as output is missing (exit code 1) or replaced (exit
 code 3).`,
@@ -114,13 +116,13 @@ func (w *jobWatch) run(ctx context.Context, id job.ID) error {
 func (w *jobWatch) showRaw(ctx context.Context, id job.ID, part *api.JobPart) error {
 	isReplaced := part.Discard > 0
 	if part.State.Waiting() && len(w.printed) > 0 {
-		// The job has sent output and is waiting again. Without durable steps, its next attempt starts the
+		// The job has sent output and is waiting again. Without steps or checkpoints, its next attempt starts the
 		// output over, so fail now instead of waiting for that attempt.
 		j, err := w.client.Jobs.Get(ctx, id)
 		if err != nil {
 			return err
 		}
-		isReplaced = !j.UsesSteps()
+		isReplaced = !j.KeepsOutput()
 	}
 
 	switch {
@@ -153,7 +155,7 @@ func (w *jobWatch) checkOutput(j *job.Job) error {
 	choseStart := w.opts.Attempt > 0 || w.opts.After != ""
 	for _, attempt := range j.Attempts {
 		switch {
-		case attempt.Outcome.Postpones() && !j.UsesSteps(): // the next attempt continues the work
+		case attempt.Outcome.Postpones() && !j.KeepsOutput(): // the next attempt continues the work
 			if attempt.OutputBytes > 0 && !w.printed[attempt.Number] && !choseStart {
 				return exit.Failuref("choose where to start with --attempt",
 					"the output is incomplete: attempt %d sent output before it was snoozed", attempt.Number)
@@ -167,7 +169,7 @@ func (w *jobWatch) checkOutput(j *job.Job) error {
 }
 
 func missingOutputError(bytes int64) error {
-	return exit.Failuref("output is not stored; start watching before the job runs, or save the data as an artifact",
+	return exit.Failuref("only the last 1 MiB of JSON output is stored, and no raw bytes; start watching before the job runs, or save the data as an artifact",
 		"the output is incomplete: %d bytes are no longer available", bytes)
 }
 

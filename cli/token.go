@@ -93,7 +93,7 @@ of one job or run at GET /v1/watch, from any origin.`,
 	cmd.Flags().Var(flagtypes.ID(&req.Job), "job", "`ID` of the job to watch")
 	cmd.Flags().Var(flagtypes.ID(&req.Run), "run", "`ID` of the run to watch")
 	cmd.Flags().Var(flagtypes.Duration(&ttl), "ttl", "how long the token is valid, up to 24h (default: 1h)")
-	cmd.Flags().BoolVar(&req.Output, "output", false, "also reveal the job's live output")
+	cmd.Flags().BoolVar(&req.Output, "output", false, "also reveal the job's output, from its start")
 	cmd.Flags().BoolVar(&req.Result, "result", false, "also reveal the result")
 	return cmd
 }

@@ -106,9 +106,9 @@ func TestWatchResumesAcrossNodesAndAttempts(t *testing.T) {
 			outcome error
 			events  []string
 		}{
-			{errors.New("private"), []string{`restart {}`, `output {"data":"one"}`}},
+			{errors.New("private"), []string{`restart {"attempt":1}`, `output {"data":"one"}`}},
 			{nil, []string{`output {"data":"two"}`}}, // a suspension continues the output
-			{errors.New("private"), []string{`restart {}`, `output {"data":"two"}`}},
+			{errors.New("private"), []string{`restart {"attempt":3}`, `output {"data":"two"}`}},
 			{nil, []string{`progress {"percent":100`, `end {"state":"completed","result":"done"}`}},
 		} {
 			p.token = newWatchPage(t, sim, api.WatchTokenRequest{Job: id, Output: true, Result: true}).token
@@ -171,7 +171,7 @@ func TestRetryKeepsOutputOfCompletedSteps(t *testing.T) {
 					}
 					return output, discarded
 				}
-				const one, draft, restart, two = `output {"data":"one"}`, `output {"data":"tw"}`, `restart {"offset":6}`, `output {"data":"two"}`
+				const one, draft, restart, two = `output {"data":"one"}`, `output {"data":"tw"}`, `restart {"attempt":1,"offset":6}`, `output {"data":"two"}`
 
 				live, offline := open(), open()
 				offline.expect(one, draft)
@@ -189,7 +189,7 @@ func TestRetryKeepsOutputOfCompletedSteps(t *testing.T) {
 				equal(t, discarded, 0)
 
 				time.Sleep(2 * time.Minute)
-				open().expect(`missing {"bytes":6}`, `missing {"bytes":6}`, "end")
+				open().expect(one, two, "end")
 			})
 		})
 	}

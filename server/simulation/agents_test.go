@@ -209,6 +209,10 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		}
 	case "sleep":
 		err = agent.Sleep(ctx, "pause", 3*time.Second)
+	case "converse":
+		err = runConversation(ctx, j, text)
+	case "stream": // storage stops at the raw bytes
+		err = errors.Join(j.Send(text), j.Send([]byte(text)), j.Send(text))
 	case "saga":
 		err = runSaga(ctx, j)
 	case "saga block":

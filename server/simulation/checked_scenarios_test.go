@@ -35,6 +35,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"jobs":       {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
 	"locks":      {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
 	"ordering":   {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
+	"output":     {replaceOutputFromStep, stopOutputAtRawBytes},
 	"pauses":     {keepLongerPause, drainDuringTimedCordon},
 	"pins":       {retryPinnedJobFromFirstStep},
 	"runs":       {signalOneWait, delayRetryOfCall, retryRejectedEvents},

@@ -71,7 +71,7 @@ func (b *opBuilder) randomPayload(typ string) any {
 		return jsonObject{"ms": millis, "send": b.randomList(3, b.randomAgentMessage), "result": b.randomAgentResult()}
 	}
 	return withFields(jsonObject{"ms": millis}, b.randomFields(45,
-		"do", pick(b, "checkpoint", "log", "progress", "step", "sleep", "signal", "saga", "block", "bytes", "result", "unusable result"),
+		"do", pick(b, "checkpoint", "log", "progress", "stream", "converse", "step", "sleep", "signal", "saga", "block", "bytes", "result", "unusable result"),
 		"size", b.randomSize(job.MaxCheckpointBytes),
 		"end", pick(b, "fail", "flaky", "permanent", "permanent", "snooze", "unknown", "refused", "unanswered", "panic"),
 	))
@@ -90,6 +90,7 @@ func (b *opBuilder) randomAgentMessage() jsonObject {
 		jsonObject{"step": jsonObject{"name": pick(b, "a", "w"), "error": b.randomFields(60, "kind", "k", "message", text)}},
 		jsonObject{"step": jsonObject{"name": "w", "wait": b.randomFields(60, "signal", "go", "timeout_ms", pick(b, 0, 2000))}},
 		jsonObject{"start": jsonObject{"running_ms": 0}},
+		jsonObject{"chunk": b.randomFields(70, "offset", pick(b, -1, 0, 3, 1<<60), "log_seq", pick(b, -1, 1), "data", b.randomJSONValue(1000), "bytes", text)},
 	)
 }
 

@@ -1,4 +1,4 @@
-// Package outputapi serves the logs, events, live output and results of jobs.
+// Package outputapi serves the logs, events, output and results of jobs.
 //
 // Main files:
 //
@@ -6,5 +6,6 @@
 //   - log_follow.go: merges live and stored log lines
 //   - job_events.go: the events of one job
 //   - job_stream.go: state, logs, progress and output in one stream
+//   - fetch.go: merges stored and live output
 //   - blobs.go: raw payload, result and checkpoint
 package outputapi

@@ -17,27 +17,12 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // errOutputGap means that part of a job's output is missing from a raw byte stream. That format has
 // no way to mark a gap, so this error aborts the response.
 var errOutputGap = errors.New("part of the output is missing")
-
-const (
-	// outputRetryInterval is how long fetchOutput waits before it retries a failed request to the
-	// agent's node.
-	//
-	// While the job's attempt is running, fetchOutput retries without limit. After the attempt has
-	// finished, fetchOutput retries only if that node is overloaded, and at most maxOutputRetries
-	// times.
-	outputRetryInterval = 500 * time.Millisecond
-	maxOutputRetries    = 20
-	// outputIdleTimeoutAfterEnd is how long a stream waits for another output chunk after the
-	// attempt has been recorded as finished.
-	outputIdleTimeoutAfterEnd = 2 * time.Second
-)
 
 func (h *Handler) jobStreamRoute() rest.Route {
 	return rest.Route{
@@ -46,10 +31,11 @@ func (h *Handler) jobStreamRoute() rest.Route {
 		Permission:  access.View,
 		Summary:     "Stream a job's state, log and output",
 		Description: "Streams state changes, log lines, progress and output until the job finishes. Each output chunk follows the lines " +
-			"that were logged before it. Logs are stored, but output is not. The node that the agent is connected to buffers the last 1 MiB of output, and discards it one minute after " +
-			"the attempt finishes. A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
+			"that were logged before it. The last 1 MiB of a job's JSON output is stored for as long as the job. Raw bytes, and any output after them, are not stored: " +
+			"the agent's node buffers the last 1 MiB until one minute after the attempt finishes. " +
+			"A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
 		Params: []rest.Param{
-			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the first one with output from a completed step, or else the latest."},
+			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the first one with output that a step or checkpoint has kept, or else the latest."},
 			{Name: "drop_if_slow", Kind: "boolean", Doc: "If true, drop output that you read too slowly instead of blocking the handler."},
 			{Name: "Last-Event-ID", In: "header", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
 		},
@@ -83,7 +69,7 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	s := &jobStream{dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
 	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
 	s.choseAttempt = s.currentAttempt != 0
-	resume, err := h.resumePosition(x, "1.42.4096") // an example of the format that lastEventID writes
+	resume, err := h.resumePosition(x, "1.42.4096", "1.42.4096.1") // the formats that lastEventID writes
 	if err != nil {
 		return err
 	}
@@ -92,6 +78,9 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 		s.lastSentSeq = resume[1]
 		s.outputOffset = resume[2]
 	}
+	if len(resume) > 3 {
+		s.outputEpoch = int(resume[3])
+	}
 
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
@@ -99,6 +88,10 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	}
 	if err := checkAttemptExists(j, s.currentAttempt); err != nil {
 		return err
+	}
+
+	if len(resume) == 0 {
+		s.outputEpoch = j.OutputEpoch()
 	}
 
 	s.liveLogSubscriber = h.Hub.SubscribeLog(x.ID)
@@ -135,6 +128,8 @@ type jobStream struct {
 	lastSentState job.State
 	// outputOffset is the stream's position in the attempt's output, in bytes.
 	outputOffset int64
+	// outputEpoch is the model.Job.OutputEpoch with which the client's output of earlier attempts agrees.
+	outputEpoch int
 
 	// chunkAwaitingLogLines holds back an output chunk that arrived out of order. The job wrote
 	// some log lines before this chunk, but they have not arrived yet. The chunk is sent after
@@ -145,8 +140,12 @@ type jobStream struct {
 	linesOverdue          <-chan time.Time
 }
 
-// lastEventID returns the current stream position, in the form "attempt.logSeq.outputOffset".
+// lastEventID returns the current stream position, in the form "attempt.logSeq.outputOffset". The output epoch
+// follows, unless it is zero.
 func (s *jobStream) lastEventID() string {
+	if s.outputEpoch > 0 {
+		return fmt.Sprintf("%d.%d.%d.%d%s", s.currentAttempt, s.lastSentSeq, s.outputOffset, s.outputEpoch, s.stream.EventIDSuffix)
+	}
 	return fmt.Sprintf("%d.%d.%d%s", s.currentAttempt, s.lastSentSeq, s.outputOffset, s.stream.EventIDSuffix)
 }
 
@@ -170,8 +169,10 @@ func (s *jobStream) run(ctx context.Context) error {
 			continue
 		}
 
-		// The next attempt replaces any output after the last completed step. A raw stream cannot take back what it sent.
-		replacedBytes := s.outputOffset - AttemptOf(j, s.currentAttempt).KeptOutputBytes
+		// The next attempt replaces any output that was not kept, and a retry from a step reaches back into earlier attempts.
+		// A raw stream cannot take back what it sent.
+		cutBytes, _ := j.OutputCutSince(s.outputEpoch, s.currentAttempt)
+		replacedBytes := cutBytes + s.outputOffset - AttemptOf(j, s.currentAttempt).KeptOutputBytes
 		if s.stream.MediaType == rest.MediaBinary && replacedBytes > 0 {
 			return s.end(j)
 		}
@@ -179,6 +180,7 @@ func (s *jobStream) run(ctx context.Context) error {
 			return err
 		}
 		if s.currentAttempt < j.LatestAttemptNumber() {
+			s.outputEpoch = j.OutputEpoch()
 			if err := s.nextAttempt(replacedBytes); err != nil {
 				return err
 			}
@@ -239,10 +241,10 @@ func (s *jobStream) nextAttempt(replacedBytes int64) error {
 }
 
 // outputLimitOf returns the offset at which to stop sending the current attempt's output. An earlier attempt
-// of a durable job ends at its kept output, because a retry has already replaced the rest. There is no limit
+// of a job with steps or checkpoints ends at its kept output, because a retry has already replaced the rest. There is no limit
 // for other attempts, or if the client asked for a specific attempt.
 func (s *jobStream) outputLimitOf(j *model.Job) int64 {
-	if s.choseAttempt || !j.UsesSteps() || s.currentAttempt == j.LatestAttemptNumber() {
+	if s.choseAttempt || !j.KeepsOutput() || s.currentAttempt == j.LatestAttemptNumber() {
 		return math.MaxInt64
 	}
 	return AttemptOf(j, s.currentAttempt).KeptOutputBytes
@@ -270,7 +272,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 	s.onlyAttempt = s.currentAttempt
 	s.outputLimit = s.outputLimitOf(j)
 	opts := agentconn.OutputOptions{Offset: s.outputOffset, Lossy: s.dropOutputWhenSlow}
-	output := s.h.OpenOutput(ctx, j, s.currentAttempt, opts)
+	output := s.h.OpenOutput(ctx, j, s.currentAttempt, s.outputLimit, opts)
 	defer output.Close()
 
 	chunks := output.Chunks
@@ -309,7 +311,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		if held != nil {
 			incoming = nil // receive no more chunks until the held one has been sent
 		} else if s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
-			// Combine available chunks into one write. Yielding gives fetchOutput a chance to send the next one.
+			// Combine available chunks into one write. Yielding gives the fetch a chance to send the next one.
 			runtime.Gosched()
 			select {
 			case chunk, more := <-chunks:
@@ -363,116 +365,6 @@ func (s *jobStream) reportMissingEnd(j *model.Job) error {
 	attempt := AttemptOf(j, s.currentAttempt)
 	size := max(attempt.OutputBytes, attempt.KeptOutputBytes) // a lost attempt reports no total
 	return s.reportMissing(min(size, s.outputLimit) - s.outputOffset)
-}
-
-// Fetch receives the output of one attempt from its agent's node.
-type Fetch struct {
-	// Chunks is closed when the output ends or the fetch is cancelled.
-	Chunks <-chan *wire.Chunk
-	// MarkRecorded must be called when the job's row shows that the attempt has finished.
-	MarkRecorded context.CancelFunc
-	cancel       context.CancelFunc
-}
-
-// OpenOutput starts to fetch the output of an attempt. It does not retain j, which can be large.
-func (h *Handler) OpenOutput(ctx context.Context, j *model.Job, number int, opts agentconn.OutputOptions) Fetch {
-	ctx, cancel := context.WithCancel(ctx)
-	recordedCtx, markRecorded := context.WithCancel(ctx)
-	chunks := make(chan *wire.Chunk)
-	namespace := j.Namespace
-	attempt := AttemptOf(j, number)
-	opts.Job = j.ID
-
-	go func() {
-		defer close(chunks)
-		h.fetchOutput(ctx, recordedCtx, namespace, attempt, opts, chunks)
-	}()
-	return Fetch{Chunks: chunks, MarkRecorded: markRecorded, cancel: cancel}
-}
-
-// Close cancels the fetch, if any, and resets f.
-func (f *Fetch) Close() {
-	if f.cancel != nil {
-		f.cancel()
-	}
-	*f = Fetch{}
-}
-
-// fetchOutput fetches the output of an attempt from the agent's node, and sends each chunk to the
-// chunks channel. It continues until the output ends. If the agent reconnects to another node,
-// fetchOutput switches to the new node.
-func (h *Handler) fetchOutput(
-	ctx, recordedCtx context.Context, namespace string, attempt job.Attempt, opts agentconn.OutputOptions, chunks chan<- *wire.Chunk,
-) {
-	opts.Fence = attempt.Fence
-	opts.AttemptEnded = attempt.FinishedAt != 0
-	if attempt.Fence == 0 {
-		return // the attempt has been dropped from the job's history
-	}
-	if uint64(attempt.Fence) < h.Machine.Settings().ForeignRestoreIndex {
-		// The attempt ran in another cluster, from whose backup this one was restored. Any output that a
-		// node has buffered under the same fencing token belongs to a different attempt.
-		return
-	}
-
-	for retries := 0; ctx.Err() == nil; {
-		// Follow the agent to its current node, unless the attempt has ended since the fetch began.
-		endedMeanwhile := opts.AttemptEnded && attempt.FinishedAt == 0
-		agent, err := h.Machine.Agent(model.KeyOf(namespace, attempt.Agent))
-		if err == nil && agent.Node != "" && !endedMeanwhile {
-			attempt.Node = agent.Node
-		}
-
-		err = h.fetchOutputFromNode(ctx, recordedCtx, attempt.Node, &opts, chunks)
-		if err == nil {
-			return
-		}
-
-		if !opts.AttemptEnded {
-			// recordedCtx is cancelled when the attempt finishes, which cuts the sleep short.
-			opts.AttemptEnded = !ctxutil.Sleep(recordedCtx, outputRetryInterval)
-			continue
-		}
-
-		if retries == maxOutputRetries || job.KindOf(err) != job.Overloaded {
-			return
-		}
-		retries++
-		ctxutil.Sleep(ctx, outputRetryInterval)
-	}
-}
-
-// fetchOutputFromNode reads an attempt's output from one node.
-//
-// The node should end the stream when the attempt finishes, but it may fail to do so. An idle timer
-// therefore starts when recordedCtx is cancelled, which means that the attempt has finished. The
-// timer cancels the stream if no chunk arrives for outputIdleTimeoutAfterEnd.
-func (h *Handler) fetchOutputFromNode(
-	ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, chunks chan<- *wire.Chunk,
-) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-
-	idleTimer := time.AfterFunc(outputIdleTimeoutAfterEnd, stop)
-	idleTimer.Stop() // the timer must not run until the attempt finishes
-	defer idleTimer.Stop()
-	if !opts.AttemptEnded {
-		stopWatching := context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputIdleTimeoutAfterEnd) })
-		defer stopWatching()
-	}
-
-	return h.Hub.StreamOutput(ctx, node, *opts, func(c *wire.Chunk) error {
-		select {
-		case chunks <- c:
-			opts.Offset = c.OutputOffset + c.OutputLength()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if recordedCtx.Err() != nil && !opts.AttemptEnded {
-			idleTimer.Reset(outputIdleTimeoutAfterEnd)
-		}
-		return nil
-	})
 }
 
 // sendState sends the job's state if it has changed.

@@ -31,7 +31,7 @@ type Hub interface {
 	StreamOutput(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error
 }
 
-// Handler serves the logs, events, live output and stored results of jobs.
+// Handler serves the logs, events, output and stored results of jobs.
 type Handler struct {
 	*backend.Backend
 	Hub Hub
@@ -251,9 +251,9 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 // Routes returns the routes of this package, which are part of the jobs resource.
 func (h *Handler) Routes() []rest.Route { return append(h.logRoutes(), h.blobRoutes()...) }
 
-// resumePosition returns the numbers in the Last-Event-ID header, which must have the form of the example.
+// resumePosition returns the numbers in the Last-Event-ID header, which must have the form of one of the examples.
 // It returns none if the header is absent.
-func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []int64, err error) {
+func (h *Handler) resumePosition(x *rest.Exchange, examples ...string) (numbers []int64, err error) {
 	text := x.Request.Header.Get("Last-Event-ID")
 	if text == "" {
 		return numbers, nil
@@ -263,11 +263,11 @@ func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []in
 		return nil, err
 	}
 
-	hasAllParts := strings.Count(text, ".") == strings.Count(example, ".")
+	hasAllParts := slices.ContainsFunc(examples, func(id string) bool { return strings.Count(id, ".") == strings.Count(text, ".") })
 	for part := range strings.SplitSeq(text, ".") {
 		n, err := strconv.ParseInt(part, 10, 64)
 		if err != nil || n < 0 || !hasAllParts {
-			return nil, rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as "+example)
+			return nil, rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as "+examples[0])
 		}
 		numbers = append(numbers, n)
 	}

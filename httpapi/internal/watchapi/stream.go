@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
-// endID is the ID of the end event. Other IDs have the form "attempt.offset.scope", on which
-// clients rely to apply a restart event.
+// endID is the ID of the end event. Other IDs have the form "attempt.offset.scope", and end with the output epoch
+// unless that is zero. Clients rely on the first two numbers to apply a restart event.
 const endID = "end"
 
 func (h *Handler) streamRoute() rest.Route {
@@ -26,7 +26,7 @@ func (h *Handler) streamRoute() rest.Route {
 		OperationID: "watch",
 		Permission:  access.Public,
 		Summary:     "Follow a job or run with a watch token",
-		Description: "Pages on any origin may use this route. A slow client misses output instead of slowing down the handler. " +
+		Description: "Pages on any origin may use this route. A client receives the job's stored output, and then its live output. A slow client never slows down the handler, and misses only output that is not stored. " +
 			"A node that is temporarily unable to serve the stream responds with an empty one, so that an EventSource reconnects. " +
 			"A token can have 16 streams on each node.",
 		Params: []rest.Param{
@@ -41,7 +41,8 @@ func (h *Handler) streamRoute() rest.Route {
 				DocsByMediaType: map[string]string{
 					rest.MediaSSE: "Events named state, progress, children, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress. " +
 						"The ID of an output event begins with ATTEMPT.END, where END is a byte offset in that attempt's output. " +
-						"A restart event discards the output of the last such attempt after its offset field, which defaults to 0.",
+						"A restart event discards all output after the position in its attempt and offset fields. The offset defaults to 0. " +
+						"The state event of a suspended job has suspended set to true, and signal set to the first signal that the job waits for, if any.",
 				},
 			},
 			{Status: http.StatusNoContent, Doc: "The client has already received the end event."},
@@ -75,7 +76,15 @@ func (h *Handler) serveStream(x *rest.Exchange) error {
 	return h.Follow(x, rest.MediaSSE, w.follow)
 }
 
-// event has every field that a stream can reveal, apart from progress.
+// stateEvent is the data of a state event.
+type stateEvent struct {
+	State     string `json:"state"`
+	Attempt   int    `json:"attempt,omitzero"`
+	Suspended bool   `json:"suspended,omitzero"`
+	Signal    string `json:"signal,omitempty"`
+}
+
+// event has every field that the output and end events can reveal.
 type event struct {
 	State           string   `json:"state,omitempty"`
 	Attempt         int      `json:"attempt,omitzero"`
@@ -97,8 +106,10 @@ type watch struct {
 	// attempt and offset are the client's position in a job's output. They are zero for a run.
 	attempt int
 	offset  int64
+	// epoch is the model.Job.OutputEpoch with which the client's output of earlier attempts agrees.
+	epoch int
 
-	sentState    event
+	sentState    stateEvent
 	sentProgress job.Progress
 }
 
@@ -109,7 +120,12 @@ func scopeOf(t *model.WatchToken) uint32 {
 	return crc32.ChecksumIEEE(fmt.Appendln(nil, t.Job, t.Run, t.RestoreIndex))
 }
 
-func (w *watch) eventID() string { return fmt.Sprintf("%d.%d.%x", w.attempt, w.offset, w.scope) }
+func (w *watch) eventID() string {
+	if w.epoch > 0 {
+		return fmt.Sprintf("%d.%d.%x.%d", w.attempt, w.offset, w.scope, w.epoch)
+	}
+	return fmt.Sprintf("%d.%d.%x", w.attempt, w.offset, w.scope)
+}
 
 // seek moves to the position in an event ID.
 func (w *watch) seek(ctx context.Context, id string) error {
@@ -123,7 +139,7 @@ func (w *watch) seek(ctx context.Context, id string) error {
 	}
 
 	// Formatting the position again detects both a malformed ID and one from another stream.
-	_, _ = fmt.Sscanf(id, "%d.%d", &w.attempt, &w.offset)
+	_, _ = fmt.Sscanf(id, "%d.%d.%x.%d", &w.attempt, &w.offset, new(uint32), &w.epoch)
 	hasNegativeNumber := strings.Contains(id, "-")
 	isValid := w.eventID() == id && !hasNegativeNumber && w.attempt <= latest
 	if !isValid {
@@ -172,7 +188,7 @@ func (w *watch) refreshRun(ctx context.Context) (ended bool, err error) {
 		return true, w.sendEnd(run.State, event{Result: run.Output, ResultDiscarded: run.OutputOmitted})
 	}
 
-	if err := w.sendState(run.State, 0); err != nil {
+	if err := w.sendState(stateEvent{State: run.State.String()}); err != nil {
 		return false, err
 	}
 	return false, w.sendProgress(progress)
@@ -182,11 +198,11 @@ func (w *watch) send(name string, data any) error {
 	return w.stream.WriteEvent(w.eventID(), name, data)
 }
 
-func (w *watch) sendState(state fmt.Stringer, attempt int) error {
-	if state.String() == w.sentState.State && attempt == w.sentState.Attempt {
+func (w *watch) sendState(state stateEvent) error {
+	if state == w.sentState {
 		return nil
 	}
-	w.sentState = event{State: state.String(), Attempt: attempt}
+	w.sentState = state
 	return w.send("state", w.sentState)
 }
 
