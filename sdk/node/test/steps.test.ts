@@ -134,7 +134,7 @@ describe("runHandler", () => {
 				error: undefined,
 				logs: [{ level: "info", text: "hello" }],
 				progress: Array(3).fill({ percent: 50 }),
-				output: Array(3).fill("part"),
+				output: ["part"],
 				checkpoint: Buffer.from("saved"),
 				steps: [
 					{ number: 1, name: "trial", kind: "sleep" },
