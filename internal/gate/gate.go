@@ -54,6 +54,8 @@ const (
 	EnrollmentKeys = 3
 	// ErrorFilter adds the term error to the filter of a bulk operation.
 	ErrorFilter = 3
+	// PaidRates lets a job continue after a sleep, a signal or its children without paying its rate limits again.
+	PaidRates = 3
 	// Resources adds named resources to jobs, templates, job types and agents.
 	Resources = 3
 	// Sagas adds saga blocks and their rollbacks.

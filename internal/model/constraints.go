@@ -32,6 +32,8 @@ type Constraints struct {
 	PinnedVersion string `msg:"v,omitempty"`
 	// LockHolders lists the jobs whose locks the job may use: its ancestors, and itself if it holds any.
 	LockHolders []job.ID `msg:"h,omitempty"`
+	// RatesPaid is a copy of StepLedger.RatesPaid.
+	RatesPaid bool `msg:"rp,omitempty"`
 }
 
 // ConstraintKey is the encoded form of Constraints. Pending jobs with the same ConstraintKey, queue
@@ -40,12 +42,15 @@ type ConstraintKey string
 
 // ConstraintKeyOf returns the encoded scheduling constraints of a submission, or "" if it has none.
 // For a stored job, use Job.ConstraintKey.
-func ConstraintKeyOf(s *Spec) ConstraintKey { return constraintKey(s, "", nil) }
+func ConstraintKeyOf(s *Spec) ConstraintKey { return constraintKey(s, "", nil, false) }
 
-func constraintKey(s *Spec, pinnedVersion string, lockHolders []job.ID) ConstraintKey {
+func constraintKey(s *Spec, pinnedVersion string, lockHolders []job.ID, ratesPaid bool) ConstraintKey {
 	resources := s.Resources.Positive()
 	anyAgent := s.Requires == "" && s.Placement == "" && resources == nil && pinnedVersion == ""
 	if anyAgent && !s.HasLimitKeys() {
+		if ratesPaid { // the job's queue may have a rate limit
+			return (&Constraints{RatesPaid: true}).key()
+		}
 		return ""
 	}
 
@@ -60,8 +65,13 @@ func constraintKey(s *Spec, pinnedVersion string, lockHolders []job.ID) Constrai
 		RestoresAgent:     s.RestoresAgent,
 		PinnedVersion:     pinnedVersion,
 		LockHolders:       lockHolders,
+		RatesPaid:         ratesPaid,
 	}
-	encoded, _ := constraints.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
+	return constraints.key()
+}
+
+func (c *Constraints) key() ConstraintKey {
+	encoded, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(encoded)
 }
 
@@ -78,6 +88,8 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 //     limit, so every rate policy is replaced.
 //   - The job is cleaning up or stopping its saga. It has already been cancelled, so it waits under every policy.
 //
+// The key of a job that resumes its steps also has RatesPaid.
+//
 // An attempt in progress does not count. A dispatch therefore does not change the job's key, unless it
 // pins a job that already has saved progress.
 func (j *Job) ConstraintKey() ConstraintKey {
@@ -85,7 +97,7 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() || slices.ContainsFunc(j.Attempts, endedAfterRunning)
 	hasFinishedAttempt := len(j.Attempts) > 0 && j.Attempts[0].Outcome != 0
 	if !hasRun && !hasFinishedAttempt {
-		return constraintKey(j.Spec, j.RequiredVersion(), j.lockHolders())
+		return constraintKey(j.Spec, j.RequiredVersion(), j.lockHolders(), false)
 	}
 
 	spec := *j.Spec
@@ -102,7 +114,7 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	for i := range spec.Rate {
 		spec.Rate[i].WhenFull = job.QueueWhenFull
 	}
-	return constraintKey(&spec, j.RequiredVersion(), j.lockHolders())
+	return constraintKey(&spec, j.RequiredVersion(), j.lockHolders(), j.Ledger != nil && j.Ledger.RatesPaid)
 }
 
 // Constraints decodes a result of ConstraintKeyOf.

@@ -12,8 +12,8 @@ import (
 func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if len(z.Concurrency) == 0 {
 		zb0001Len--
@@ -54,6 +54,10 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.LockHolders) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.RatesPaid == false {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -130,6 +134,11 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0003 := range z.LockHolders {
 				o = msgp.AppendInt64(o, int64(z.LockHolders[za0003]))
 			}
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "rp"
+			o = append(o, 0xa2, 0x72, 0x70)
+			o = msgp.AppendBool(o, z.RatesPaid)
 		}
 	}
 	return
@@ -256,6 +265,12 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					z.LockHolders[za0003] = job.ID(zb0005)
 				}
 			}
+		case "rp":
+			z.RatesPaid, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RatesPaid")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -278,6 +293,6 @@ func (z *Constraints) Msgsize() (s int) {
 	for za0002 := range z.Rate {
 		s += (*jobcodec.Rate)(&z.Rate[za0002]).Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 3 + (*jobcodec.Resources)(&z.Resources).Msgsize() + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion) + 2 + msgp.ArrayHeaderSize + (len(z.LockHolders) * (msgp.Int64Size))
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 3 + (*jobcodec.Resources)(&z.Resources).Msgsize() + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion) + 2 + msgp.ArrayHeaderSize + (len(z.LockHolders) * (msgp.Int64Size)) + 3 + msgp.BoolSize
 	return
 }
