@@ -135,6 +135,7 @@ func (e *episode) startAgent(name string) {
 // startScriptAgent starts a Go agent whose payloads are of type jobScript.
 func (e *episode) startScriptAgent(name string) {
 	cfg := agent.Config{ID: name, Slots: 8, Queues: []string{"default", "bulk"}, Labels: map[string]string{"zone": "a"}}
+	cfg.Gauges = func() map[string]float64 { return map[string]float64{"load": float64(len(name) * time.Now().Second())} }
 	types := []string{"work", "mail", "alarm"}
 	switch name {
 	case mainAgent:

@@ -125,7 +125,7 @@ func (b *opBuilder) randomPolicies() jsonObject {
 		"tags", pick(b, []any{}, []any{"t1"}, []any{"t2", "t1", fillerTextPlaceholder(job.MaxTagBytes)}),
 		"concurrency", pick(b, []any{b.randomConcurrency(b.randomLimitKey())}, []any{b.randomConcurrency(b.randomLimitKey())}, []any{b.randomConcurrency("k1"), b.randomConcurrency("k2")}),
 		"rate", []any{withFields(jsonObject{"key": b.randomLimitKey()}, pick(b, jsonObject{}, jsonObject{"n": 1 + b.IntN(5), "per": "1s"}), b.randomFields(20, "when_full", "drop"))},
-		"fairness_key", b.randomLimitKey(), "requires", b.randomSelector(), "placement", pick(b, "sticky "+b.randomLimitKey(), "spread zone"),
+		"fairness_key", b.randomLimitKey(), "requires", b.randomSelector(), "placement", pick(b, "sticky "+b.randomLimitKey(), "spread zone", "lowest load", "highest load"),
 	)
 }
 
