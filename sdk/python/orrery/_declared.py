@@ -40,6 +40,7 @@ BITS = {
     "unique": 262144,
     "debounce": 524288,
     "collect": 1048576,
+    "resources": 4194304,
     "delay": 0,  # too late for a job that has been dispatched
 }
 

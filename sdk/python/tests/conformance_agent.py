@@ -25,6 +25,7 @@ agent = app.agent(
     id=os.environ["ORRERY_AGENT_ID"],
     exit_on_stuck_handler=True,
     slots=int(os.environ.get("ORRERY_AGENT_SLOTS", "1")),
+    resources={"gpu": {"units": 4, "env": "ORRERY_AGENT_GPUS"}} if "ORRERY_AGENT_GPUS" in os.environ else None,
     queues=[os.environ.get("ORRERY_TEST_QUEUE", "default")],
     isolate=os.environ.get("ORRERY_TEST_ISOLATE") != "0",
 )
@@ -108,6 +109,11 @@ def block(job: orrery.BlockingJob) -> None:
             with open(job.payload["activity"], "ab") as activity:
                 activity.write(b".")
             time.sleep(0.02)
+
+
+@agent.handler("conformance.units")
+def units(job: orrery.BlockingJob) -> str:
+    return ",".join(job.resources.get("gpu", ["none"]))
 
 
 @agent.handler("conformance.partial")

@@ -29,6 +29,7 @@ class AttemptState:
         self.type: str = dispatch["type"]
         self.fence: int = dispatch["fence"]
         self.has_secrets = bool(dispatch.get("secrets"))
+        self.needs: dict[str, int] = dispatch.get("resources") or {}  # the units of each resource
         self.key = {"job": self.id, "fence": self.fence}
         self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # the job's own lease in seconds, or 0 if none
         self.phase = Phase.QUEUED

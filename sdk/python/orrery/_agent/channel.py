@@ -4,6 +4,7 @@ A message is a pickled tuple that starts with its kind. It must contain only bui
 types, because unpickling any other type would run application code in the agent's process.
 
 To a worker:
+    ("environment", variables): always the first message
     ("start", run, dispatch or call, start deadline)
     ("stop", run, StopReason, detail)
     ("drained", run): the worker has no running handlers and will get no more
@@ -52,6 +53,22 @@ def encode(message: Message) -> bytes:
 def split_outcome(outcome: Outcome | None) -> tuple[dict[str, Any] | None, bytes]:
     """Returns the outcome fields and the encoded result for a "done" message."""
     return (outcome.fields, outcome.result) if outcome else (None, b"")
+
+
+def receive_one(sock: socket.socket) -> Message:
+    """Blocks until a message arrives, and reads nothing beyond it. Raises EOFError if the socket is closed first."""
+    sock.setblocking(True)
+
+    def read(size: int) -> bytes:
+        data = b""
+        while len(data) < size:
+            if not (part := sock.recv(size - len(data))):
+                raise EOFError
+            data += part
+        return data
+
+    message: Message = pickle.loads(read(int.from_bytes(read(_HEADER_BYTES), "big")))
+    return message
 
 
 class Decoder:

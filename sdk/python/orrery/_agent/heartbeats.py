@@ -65,6 +65,7 @@ class Heartbeats:
         if e.connected and e.queue:
             e.fill_slots()
             self._reject_stuck_attempts(now)
+            self._reject_attempts_without_units(now)
         self._idle_ticks = 0 if attempts else self._idle_ticks + 1
         return self._plan_next_tick(now)
 
@@ -112,6 +113,17 @@ class Heartbeats:
                 lambda attempt: attempt in e.queue
                 and (reject_all or now - attempt.received_at >= _REJECT_QUEUED_AFTER),
             )
+
+    def _reject_attempts_without_units(self, now: float) -> None:
+        """Rejects queued attempts that have waited too long for the units of a resource."""
+        e = self._executor
+
+        def is_overdue(attempt: AttemptState) -> bool:
+            lacks_units = attempt in e.queue and not e.resources.fits(attempt.needs)
+            return lacks_units and now - attempt.received_at >= _REJECT_QUEUED_AFTER
+
+        if e.lease.valid(0, now):
+            e.reject_queued("an earlier attempt that has not stopped yet still holds the resources", is_overdue)
 
     def _plan_next_tick(self, now: float) -> TickResult:
         """Determines whether a heartbeat is due and when the next tick should run."""

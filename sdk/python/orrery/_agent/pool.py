@@ -11,12 +11,12 @@ import operator
 import os
 import socket
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from ..outcomes import StopReason
-from . import channel, clock, describe, processes, result
+from . import channel, clock, describe, processes, resources, result
 from .lease import Lease
 from .log import log
 from .run import TWIN_TYPE, Run
@@ -40,11 +40,13 @@ class PoolConfig:
     exit_on_stuck_handler: bool
     worker_start_timeout: float
     worker_drain_timeout: float
+    resources: Sequence[resources.Resource] = ()
 
 
 class _Role(enum.IntEnum):
     EXCLUSIVE = enum.auto()  # runs one synchronous handler at a time
     SHARED = enum.auto()  # runs all async handlers, or all handlers if there is no isolation
+    DEDICATED = enum.auto()  # runs one synchronous job that has resources, which ends when the worker is dead
     TWIN = enum.auto()  # runs only the twin handler, which can therefore keep state
 
 
@@ -93,6 +95,7 @@ class Pool:
         self._worker_of: dict[Run, _Worker] = {}
         self._blocking_calls: set[Run] = set()
         self._waiting_calls: dict[Run, None] = {}  # an ordered set, which CallRegistry bounds
+        self._warned_types: set[str] = set()  # see _warn_of_shared_process
         self._supervisor = workers if isinstance(workers, Supervisor) else None
         if isinstance(workers, socket.socket):
             self._add_worker(_Worker(0, _Role.SHARED), workers)
@@ -127,32 +130,61 @@ class Pool:
                 return
             self._blocking_calls.add(run)
         try:
-            worker = self._acquire(self._role_for(run.message["type"]))
+            worker = self._acquire(run)
         except OSError as exc:
             self._loop.call_soon(self._finish, run, result.crashed(f"could not be started: {exc}"))
             return
         worker.runs[run.id], self._worker_of[run] = run, worker
         self._count_lease(worker, run, 1)
         worker.assigned += 1
-        if worker.assigned == self.config.max_jobs_per_worker and worker.role is not _Role.TWIN:
+        is_used_up = worker.assigned == self.config.max_jobs_per_worker and worker.role is not _Role.TWIN
+        if is_used_up or worker.role is _Role.DEDICATED:
             self._retire(worker)
+        if run.resource_ids and worker.role is _Role.SHARED:
+            self._warn_of_shared_process(run)
         if worker.pid:
             self._send_start(worker, run)
 
-    def _role_for(self, type: str) -> _Role:
+    def gets_dedicated_worker(self, run: Run) -> bool:
+        """Reports whether a run needs a new process. A library such as CUDA reads its variable only once."""
+        return self._role_for(run) is _Role.DEDICATED
+
+    def _role_for(self, run: Run) -> _Role:
+        type = run.message["type"]
         if self._supervisor is None:
             return _Role.SHARED
         if type == TWIN_TYPE:
             return _Role.TWIN
-        return _Role.SHARED if self.is_async[type] else _Role.EXCLUSIVE
+        if self.is_async[type]:
+            return _Role.SHARED
+        return _Role.DEDICATED if run.resource_ids else _Role.EXCLUSIVE
 
-    def _acquire(self, role: _Role) -> _Worker:
+    def _warn_of_shared_process(self, run: Run) -> None:
+        """Warns, once for each job type, that a variable does not restrict the handler to its units."""
+        type = run.message["type"]
+        names = [
+            resource.env for resource in self.config.resources if resource.env and resource.name in run.resource_ids
+        ]
+        if names and type not in self._warned_types:
+            self._warned_types.add(type)
+            log.warning(
+                "the handler of %s shares its process with other jobs, so %s is not set to its units; "
+                "select the units in job.resources yourself, or %s",
+                type,
+                " or ".join(names),
+                "define it with def instead of async def" if self._supervisor else "run a def handler with isolation",
+            )
+
+    def _acquire(self, run: Run) -> _Worker:
+        role = self._role_for(run)
         available = self._available[role]
         if not available:
-            self._spawn(role)
+            # The handlers of a shared worker select their own units, so it keeps the agent's variables.
+            declared = () if role is _Role.SHARED else self.config.resources
+            self._spawn(role, resources.variables(declared, run.resource_ids))
         return available[-1] if role is _Role.SHARED else available.pop()
 
-    def _spawn(self, role: _Role) -> None:
+    def _spawn(self, role: _Role, variables: dict[str, str]) -> None:
         assert self._supervisor is not None
         worker = _Worker(next(index for index in itertools.count() if index not in self._workers), role)
         sock, worker.peer = socket.socketpair()
@@ -161,6 +193,7 @@ class Pool:
         self._publish_deadline(worker)
         self._supervisor.send(Command.SPAWN, worker.index, worker.peer)
         self._add_worker(worker, sock)
+        worker.channel.send("environment", variables)
         worker.start_timer = self._loop.call_later(self.config.worker_start_timeout, self._handle_slow_start, worker)
 
     def _handle_slow_start(self, worker: _Worker) -> None:
@@ -169,8 +202,16 @@ class Pool:
         log.error("%s", message)
         self._kill(worker)
         for run in list(worker.runs.values()):
+            self._end_unstarted(worker, run, result.rejected("worker_start_failed", message))
+
+    def _end_unstarted(self, worker: _Worker, run: Run, outcome: result.Outcome | None) -> None:
+        """Ends a run whose worker is still starting."""
+        if worker.role is not _Role.DEDICATED:
             self._release(worker, run)
-            self._finish(run, result.rejected("worker_start_failed", message))
+            self._loop.call_soon(self._finish, run, outcome)
+        elif not run.returned:  # on_worker_start may be using the units, so the run ends when the worker is dead
+            run.returned, run.outcome = True, outcome
+            self._kill(worker)
 
     def _add_worker(self, worker: _Worker, sock: socket.socket) -> None:
         on_message = functools.partial(self._handle_message, worker)
@@ -251,7 +292,8 @@ class Pool:
         worker.pid = pid
         worker.end_startup()
         for run in worker.runs.values():
-            self._send_start(worker, run)
+            if not run.returned:
+                self._send_start(worker, run)
 
     def _invoke(self, run: Run, method: str, args: tuple[Any, ...]) -> Any:
         return (self.services.get(method) or operator.attrgetter(method)(run.sink))(*args)
@@ -270,7 +312,7 @@ class Pool:
             run.timers.append(self._loop.call_later(_RETIRE_AFTER, self._handle_long_linger, worker, run))
         elif state != channel.REUSABLE:
             self._retire(worker)
-        if state in (channel.LINGERING, channel.TAINTED):
+        if state in (channel.LINGERING, channel.TAINTED) or worker.role is _Role.DEDICATED:
             self._limit_grace(worker, run, self.config.worker_drain_timeout)
             self._end_if_idle(worker)
         else:
@@ -307,13 +349,13 @@ class Pool:
     def stop(self, run: Run, cause: StopReason, detail: str = "", grace: float = math.inf) -> None:
         """Asks a handler to stop, and kills its worker after `grace` or stop_grace, if that is shorter."""
         worker = self._worker_of.get(run)
-        if worker is None and run not in self._waiting_calls:
+        if worker is None:
+            if run in self._waiting_calls:
+                del self._waiting_calls[run]
+                self._loop.call_soon(self._finish, run, result.stopped(cause, detail))
             return
-        if worker is None or run.started_at is None:
-            self._waiting_calls.pop(run, None)
-            if worker is not None:
-                self._release(worker, run)
-            self._loop.call_soon(self._finish, run, result.stopped(cause, detail))
+        if run.started_at is None:
+            self._end_unstarted(worker, run, result.stopped(cause, detail))
             return
         self._request_stop(worker, run, cause, detail)
         run.overruns.stop(cause)  # first, so that its warning precedes a kill with the same delay

@@ -23,6 +23,7 @@ class Handoff(NamedTuple):
     agent_id: str
     agent_pid: int
     link: WorkerLink
+    variables: dict[str, str]  # those that list the worker's units
 
 
 class Launcher:
@@ -36,7 +37,7 @@ class Launcher:
         signal.pthread_sigmask(signal.SIG_BLOCK, signals.AGENT_SIGNALS)  # exec resets their handlers
         handoff.link.set_inheritable(True)
         os.chdir(self._directory)
-        environment = {**self._environment, _VARIABLE: json.dumps(handoff)}
+        environment = {**self._environment, **handoff.variables, _VARIABLE: json.dumps(handoff)}
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)
 
 
@@ -44,8 +45,8 @@ def take_handoff() -> Handoff | None:
     """Returns the argument of Launcher.exec, or None if this process is not a worker."""
     if _VARIABLE not in os.environ:
         return None
-    agent_id, agent_pid, link = json.loads(os.environ.pop(_VARIABLE))
-    handoff = Handoff(agent_id, agent_pid, WorkerLink(*link))
+    agent_id, agent_pid, link, variables = json.loads(os.environ.pop(_VARIABLE))
+    handoff = Handoff(agent_id, agent_pid, WorkerLink(*link), variables)
     handoff.link.set_inheritable(False)
     signals.ignore_shutdown()
     signal.pthread_sigmask(signal.SIG_UNBLOCK, signals.AGENT_SIGNALS)

@@ -46,7 +46,7 @@ _ORPHAN_GRACE = 0.1
 
 _COMMAND = struct.Struct("ii")  # a Command and a worker's index
 
-WorkerMain = Callable[["WorkerLink"], None]
+WorkerMain = Callable[["WorkerLink", dict[str, str]], None]  # also receives the variables that list its units
 
 
 class Command(enum.IntEnum):
@@ -211,7 +211,11 @@ class _SupervisorLoop:
         self._commands.close()
         self._exits.close()
         sock.set_inheritable(False)
-        self._worker_main(WorkerLink(sock.detach(), self._status.fd, index))
+        try:
+            _, variables = channel.receive_one(sock)
+        except (EOFError, ConnectionError):  # the agent has died
+            return
+        self._worker_main(WorkerLink(sock.detach(), self._status.fd, index), variables)
 
     def _kill(self, index: int, expired: bool) -> None:
         self._killed.setdefault(index, expired)

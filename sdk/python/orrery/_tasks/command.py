@@ -14,6 +14,7 @@ from typing import Any
 from .._agent import reimport
 from .._agent.files import OpenFileError
 from .._agent.health import ListenError
+from .._agent.resources import ResourceOptions
 from ..agent import RejectedError
 from ..errors import Error
 from . import reloader
@@ -31,6 +32,7 @@ _EPILOG = """\
 examples:
   orrery-worker tasks:app --reload
   orrery-worker shop.tasks:app --queues mail,reports --slots 8 --label zone=eu
+  orrery-worker train:app --resource gpu=4,env=CUDA_VISIBLE_DEVICES
 
 To authenticate, set ORRERY_TOKEN or ORRERY_TOKEN_FILE."""
 
@@ -43,11 +45,13 @@ _AGENT_FLAGS = (
     "queues",
     "slots",
     "labels",
+    "resources",
     "drain_timeout",
     "health_addr",
     "max_jobs_per_worker",
     "max_worker_memory",
 )
+_REPEATED_FLAGS = {"labels": "--label", "resources": "--resource"}
 
 _SIZE_UNITS = {"kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
 
@@ -88,6 +92,14 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     add("--key-file", "FILE", "file that stores the agent's key after it enrolls with a join token; needs --id")
     add("--group", "NAME", "group that the agent belongs to")
     add("--label", "KEY=VALUE", "agent label; may be repeated", type=_label, action="append", dest="labels")
+    add(
+        "--resource",
+        "NAME=N[,env=VAR]",
+        "offer N units of a resource, and list a job's units in the variable VAR; may be repeated",
+        type=_resource,
+        action="append",
+        dest="resources",
+    )
     add("--max-jobs-per-worker", "N", "replace a worker process after N jobs (default: no limit)", type=_positive)
     add("--max-worker-memory", "SIZE", "replace a worker process that exceeds SIZE, such as 512MiB", type=_size)
     add("--drain-timeout", "SECONDS", "time to wait for running jobs at shutdown (default: 30)", type=_seconds)
@@ -122,6 +134,10 @@ def run(load: Callable[[], App], flags: Mapping[str, Any], from_command_line: bo
     if "labels" in options:
         options["labels"] = dict(options["labels"])
     try:
+        if handoff:  # a worker's variables list only its own units
+            options["resources"] = None
+        elif "resources" in options:
+            options["resources"] = _by_name(options["resources"])
         agent = app.agent(**options)
     except (TypeError, ValueError) as exc:
         log.debug("cannot create the agent", exc_info=True)
@@ -140,7 +156,7 @@ def run(load: Callable[[], App], flags: Mapping[str, Any], from_command_line: bo
 def _reject_worker_flags(flags: Mapping[str, Any]) -> None:
     given = [*_select(flags, _AGENT_FLAGS), *(["reload"] if flags["reload"] else [])]
     if given:
-        names = ", ".join("--label" if name == "labels" else "--" + name.replace("_", "-") for name in given)
+        names = ", ".join(_REPEATED_FLAGS.get(name, "--" + name.replace("_", "-")) for name in given)
         sys.exit(f"orrery-worker: --apply-schedules starts no worker; remove {names}")
 
 
@@ -210,6 +226,21 @@ def _seconds(text: str) -> float:
 
 def _label(text: str) -> tuple[str, ...]:
     return _match(r"([^=]+)=(.*)", text, "KEY=VALUE").groups()
+
+
+def _resource(text: str) -> tuple[str, ResourceOptions]:
+    expected = "NAME=N or NAME=N,env=VARIABLE, such as gpu=4,env=CUDA_VISIBLE_DEVICES"
+    name, units, env = _match(r"([^=,]+)=(\d+)(?:,env=([^,]+))?", text, expected).groups("")
+    return name, {"units": int(units), "env": env}
+
+
+def _by_name(resources: list[tuple[str, ResourceOptions]]) -> dict[str, ResourceOptions]:
+    by_name: dict[str, ResourceOptions] = {}
+    for name, options in resources:
+        if name in by_name:
+            raise ValueError(f"the resource {name} is declared twice; remove one --resource")
+        by_name[name] = options
+    return by_name
 
 
 def _size(text: str) -> int:

@@ -63,7 +63,8 @@ class Task(Generic[P, R]):
 
         It accepts the keyword arguments of Submission. Each replaces the task's option of the
         same name, and None removes that option. You can replace but not remove timeout, lease,
-        retention, secrets, metadata and expires_in; enqueue() would raise ValueError.
+        retention, secrets, metadata, expires_in and resources; enqueue() would raise ValueError.
+        To run one job without the task's resources, ask for none, as in resources={"gpu": 0}.
 
         Example:
             send_email.options(delay=60, priority=9).enqueue("ada@example.com")

@@ -53,6 +53,7 @@ def build_job(cls: type[J], d: dict[str, Any], backend: Backend) -> J:
         callback_of=d.get("callback_of", 0),
         failure_of=_failed_job(d.get("failure_of")),
         is_call="job" not in d,
+        resources=d.get("resource_ids") or {},
         secrets=d.get("secrets") or {},
         _backend=backend,
     )
