@@ -32,6 +32,7 @@ const optionBits = {
 	unique: 262144,
 	debounce: 524288,
 	collect: 1048576,
+	resources: 4194304,
 	delay: 0, // too late for a job that has been dispatched
 } as const;
 
@@ -88,6 +89,7 @@ function isSet(options: Options, name: Option): boolean {
 			return toMilliseconds(value as Duration) > 0;
 		case "secrets":
 		case "metadata":
+		case "resources":
 			return Object.keys(value).length > 0;
 		case "orderingKey":
 		case "orderingKeyFrom":

@@ -73,6 +73,7 @@ export type {
 	Winner,
 } from "./agent/steps/options.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
+export type { ResourceOptions } from "./agent/resources.js";
 export type { Logger } from "./agent/logger.js";
 
 removeRequire();

@@ -9,6 +9,7 @@ const agent = new Agent({
 	addrs: process.env["ORRERY_ADDR"],
 	id: process.env["ORRERY_AGENT_ID"],
 	slots: Number(process.env["ORRERY_AGENT_SLOTS"] ?? 1),
+	resources: process.env["ORRERY_AGENT_GPUS"] ? { gpu: { units: 4, env: "ORRERY_AGENT_GPUS" } } : {},
 	queues: [process.env["ORRERY_TEST_QUEUE"] ?? "default"],
 	logger: { info: console.error, warn: console.error },
 });

@@ -96,6 +96,7 @@ handle("sum", async (job) => {
 	return sum;
 });
 handle("declared", () => null);
+handle("units", (job) => job.resources["gpu"]?.join() ?? "none");
 handle<{ step?: boolean } | undefined>("partial", (job) => {
 	const work = ({ signal }: { signal: AbortSignal }) => sleep(60_000, "done", { signal }).catch(() => "partial");
 	return job.payload?.step ? job.step("import", work) : work(job);

@@ -9,6 +9,7 @@ import { proxyFor } from "../proxy.js";
 import { fromTemporalDuration, type TemporalDuration } from "../temporal.js";
 import { currentInspector, type Inspector } from "./inspector.js";
 import type { Logger } from "./logger.js";
+import { resolveResources, type Resource, type ResourceOptions } from "./resources.js";
 
 /** Options for {@link Agent}. All of them are optional. */
 export interface AgentOptions extends ConnectOptions {
@@ -33,6 +34,12 @@ export interface AgentOptions extends ConnectOptions {
 	queues?: readonly string[];
 	/** The maximum number of concurrent jobs, from 1 to 10,000. Defaults to the number of CPUs. */
 	slots?: number;
+	/**
+	 * The units of each resource that jobs can ask for, as in `{ gpu: { units: 4, env: "CUDA_VISIBLE_DEVICES" }, memory_gb: 256 }`.
+	 * A module handler whose job has resources runs in a new worker process, in which `env` lists the job's units.
+	 * A function handler must select the units in `job.resources` itself.
+	 */
+	resources?: Readonly<Record<string, number | ResourceOptions>>;
 	/** Your application's version, which is shown with the agent. */
 	version?: string;
 	/**
@@ -91,6 +98,7 @@ export const optionNames = [
 	"labels",
 	"queues",
 	"slots",
+	"resources",
 	"version",
 	"drainTimeout",
 	"stopGrace",
@@ -122,7 +130,8 @@ export interface AgentHooks {
 }
 
 /** The options that are passed to the core thread, after defaults have been applied. */
-export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks" | "logger">, TLSSettings {
+export interface Settings
+	extends Omit<AgentOptions, "token" | "gauges" | "hooks" | "logger" | "resources">, TLSSettings {
 	addrs: readonly string[];
 	id: string;
 	generatedID: boolean;
@@ -131,6 +140,7 @@ export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks
 	name: string;
 	queues: readonly string[];
 	slots: number;
+	resources: readonly Resource[];
 	drainTimeout: number;
 	stopGrace: number;
 	workerExecArgv: readonly string[];
@@ -169,6 +179,7 @@ export function resolveOptions(options: AgentOptions): Settings {
 		name: options.name ?? host,
 		queues: options.queues ?? ["default"],
 		slots: options.slots ?? availableParallelism(),
+		resources: resolveResources(options.resources ?? {}),
 		drainTimeout: millisecondsOption("drainTimeout", options.drainTimeout) ?? 30_000,
 		stopGrace: fromTemporalDuration(options.stopGrace) ?? 2000,
 		workerExecArgv: [...inheritedExecArgv(), ...(options.workerExecArgv ?? [])],

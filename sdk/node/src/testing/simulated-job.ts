@@ -12,6 +12,7 @@ import {
 	type StepOutcome,
 	type StepPoll,
 } from "../agent/protocol.js";
+import { numbered } from "../agent/resources.js";
 import { parseData } from "../json.js";
 import { camelCase, snakeCase } from "../names.js";
 import type { Retry } from "../types.js";
@@ -237,6 +238,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			metadata,
 			correlationId,
 			tags,
+			resources: numbered(child.resources ?? {}),
 			maxAttempts: child.maxAttempts,
 			parent: this.#id,
 		};

@@ -1,6 +1,7 @@
 import { unsetValues, type DeclaredOptions } from "../../declared-options.js";
 import { isFailure, outcomeFromError, type Outcome } from "../outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "../protocol.js";
+import type { Allocator } from "../resources.js";
 import { failureText, hasSecrets, hiddenMessage, noteSecrets } from "../secrets.js";
 import { Attempt, type AttemptOwner } from "./attempt.js";
 import type { Runner } from "./invocation.js";
@@ -69,6 +70,7 @@ export class Executor implements AttemptOwner {
 
 	constructor(
 		readonly slots: number,
+		readonly resources: Allocator,
 		readonly lease: Lease,
 		readonly now: () => number,
 		readonly sendQueue: SendQueue,
@@ -177,9 +179,12 @@ export class Executor implements AttemptOwner {
 			//     until a heartbeat acknowledgment renews the lease.
 			//   - It missed its start deadline, but the agent is disconnected and cannot send the
 			//     rejection yet.
+			//   - An earlier attempt still holds the units that it needs.
 			const i = this.#queue.findIndex((queued) => {
 				const canStartOrReject = this.connected || now <= queued.startDeadline;
-				return canStartOrReject && this.lease.valid(queued.lease, now);
+				return (
+					canStartOrReject && this.lease.valid(queued.lease, now) && this.resources.fits(queued.dispatch!.resources)
+				);
 			});
 			if (i < 0) {
 				if (this.#queue.length > 0) {
@@ -209,7 +214,9 @@ export class Executor implements AttemptOwner {
 		noteSecrets(attempt.dispatch);
 
 		const startBy = attempt.startDeadline < Infinity ? attempt.startDeadline : undefined;
-		const assignment = { dispatch: attempt.dispatch, lease: this.lease.deadline(attempt.lease), startBy };
+		const needs = attempt.dispatch!.resources;
+		const unitIDs = needs && this.resources.acquire(attempt, needs);
+		const assignment = { dispatch: attempt.dispatch, lease: this.lease.deadline(attempt.lease), startBy, unitIDs };
 		attempt.invocation.start(this.runners.get(attempt.type)!, assignment, (outcome) =>
 			this.#handleFinished(attempt, outcome),
 		);
@@ -232,6 +239,10 @@ export class Executor implements AttemptOwner {
 
 		attempt.logBuffer.close();
 		this.running--;
+		if (attempt.dispatch!.resources) {
+			this.resources.release(attempt, attempt.dispatch!.resources);
+		}
+
 		const next = attempt.successor;
 		attempt.successor = undefined;
 		this.#queueResult(attempt, outcome);

@@ -119,6 +119,7 @@ export class Heartbeats {
 		if (executor.connected && executor.queued > 0) {
 			executor.fillSlots();
 			this.#rejectStuckAttempts();
+			this.#rejectAttemptsWithoutUnits();
 		}
 
 		const now = executor.now();
@@ -246,6 +247,20 @@ export class Heartbeats {
 		executor.rejectQueued(reason, (attempt) => {
 			const waitedTooLong = isStalled || now - attempt.receivedAt >= rejectQueuedAfter;
 			return waitedTooLong && executor.isQueued(attempt);
+		});
+	}
+
+	/** Rejects queued attempts that have waited too long for the units of a resource. */
+	#rejectAttemptsWithoutUnits(): void {
+		const { executor } = this;
+		const now = executor.now();
+		if (!executor.lease.valid(0, now)) {
+			return;
+		}
+
+		executor.rejectQueued("an earlier attempt that has not stopped yet still holds the resources", (attempt) => {
+			const lacksUnits = !executor.resources.fits(attempt.dispatch!.resources);
+			return lacksUnits && now - attempt.receivedAt >= rejectQueuedAfter && executor.isQueued(attempt);
 		});
 	}
 

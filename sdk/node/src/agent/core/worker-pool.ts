@@ -6,6 +6,7 @@ import type { Logger } from "../logger.js";
 import type { CoreConfig, LeaseDeadline } from "../messages.js";
 import type { Failure, StopReason } from "../outcomes.js";
 import type { StepAck } from "../protocol.js";
+import type { UnitIDs } from "../resources.js";
 import { loggable } from "../secrets.js";
 import type { Invocation, Runner } from "./invocation.js";
 import { checkInterval, WorkerProcess } from "./worker-process.js";
@@ -27,6 +28,8 @@ export class WorkerPool implements Runner {
 	/** The idle workers, most recently used last. */
 	#idle: WorkerProcess[] = [];
 	readonly #starting = new Set<WorkerProcess>();
+	/** The workers that are loading their modules for a job that has resources, with that job. */
+	readonly #dedicated = new Map<WorkerProcess, Invocation>();
 	#checkTimer: NodeJS.Timeout | undefined;
 	/** Settles the promise of `open`. */
 	#opening: { resolve(): void; reject(error: Error): void } | undefined;
@@ -54,6 +57,10 @@ export class WorkerPool implements Runner {
 	}
 
 	start(invocation: Invocation): void {
+		if (invocation.assignment!.unitIDs) {
+			this.#spawnDedicated(invocation);
+			return;
+		}
 		this.#queue.push(invocation);
 		this.#assign();
 	}
@@ -78,6 +85,9 @@ export class WorkerPool implements Runner {
 		} else if (this.#queue.includes(invocation)) {
 			this.#queue = this.#queue.filter((other) => other !== invocation);
 			queueMicrotask(() => invocation.finish(undefined)); // the caller may be updating its attempts
+		} else {
+			// The modules may already be using the units, so the invocation ends when its worker is dead.
+			[...this.#dedicated].find(([, other]) => other === invocation)?.[0].killAfter(0);
 		}
 	}
 
@@ -127,10 +137,7 @@ export class WorkerPool implements Runner {
 	}
 
 	#spawn(): void {
-		const { inspector } = this.config.settings;
-		const usedPorts = [...this.#workers.keys()].map((other) => other.debugPort);
-		const debugPort = inspector && nextDebugPort(inspector, usedPorts);
-		const worker = new WorkerProcess(this.config, debugPort, () => {
+		const worker = this.#startProcess(undefined, () => {
 			this.#opening?.resolve();
 			this.#starting.delete(worker);
 			this.#idle.push(worker);
@@ -138,8 +145,33 @@ export class WorkerPool implements Runner {
 		});
 
 		this.#starting.add(worker);
+	}
+
+	/** Starts a worker for one job that has resources. A library such as CUDA reads its variable only once. */
+	#spawnDedicated(invocation: Invocation): void {
+		// The worker's start counts as the job's, or modules that load slowly would miss every deadline of a rate limit.
+		delete invocation.assignment!.startBy;
+
+		const worker = this.#startProcess(invocation.assignment!.unitIDs, () => {
+			if (invocation.stopCause) {
+				worker.killAfter(0); // `stop` may have run before the process existed
+				return;
+			}
+			this.#dedicated.delete(worker);
+			worker.assign(invocation);
+		});
+		this.#dedicated.set(worker, invocation);
+	}
+
+	#startProcess(unitIDs: UnitIDs | undefined, onIdle: () => void): WorkerProcess {
+		const { inspector } = this.config.settings;
+		const usedPorts = [...this.#workers.keys()].map((other) => other.debugPort);
+		const debugPort = inspector && nextDebugPort(inspector, usedPorts);
+		const worker = new WorkerProcess(this.config, debugPort, unitIDs, onIdle);
+
 		const exited = worker.run().then((error) => this.#handleExit(worker, error));
 		this.#workers.set(worker, exited);
+		return worker;
 	}
 
 	#handleExit(worker: WorkerProcess, error: Failure): void {
@@ -148,7 +180,11 @@ export class WorkerPool implements Runner {
 		this.#idle = this.#idle.filter((other) => other !== worker);
 
 		const stoppedBySignal = worker.signal === "SIGTERM" || worker.signal === "SIGUSR2";
-		if (worker.invocation) {
+		const unstarted = this.#dedicated.get(worker);
+		if (unstarted) {
+			this.#dedicated.delete(worker);
+			unstarted.finish(unstarted.stopCause || stoppedBySignal ? undefined : { outcome: "failed", error });
+		} else if (worker.invocation) {
 			this.#finish(worker.invocation, worker, error);
 		} else if (!worker.ready && stoppedBySignal) {
 			this.#opening?.resolve(); // the service is stopping, and the worker had not installed its signal handler yet
