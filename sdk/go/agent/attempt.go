@@ -101,11 +101,12 @@ func (at *attempt) id() job.ID       { return at.rawJob.ID }
 func (at *attempt) fence() job.Fence { return at.rawJob.Fence }
 
 // retainedBytes estimates how much memory an attempt holds while it is in the outbox. The estimate
-// includes the result. It also includes the payload, because the agent keeps the payload for the
+// includes the result and the recent output. It also includes the payload, because the agent keeps the payload for the
 // hooks. The log is excluded because it has a separate limit.
 func (at *attempt) retainedBytes() int {
 	// The 512 bytes estimate the fixed overhead of an attempt.
 	n := 512 + len(at.rawJob.Payload) + len(at.rawJob.PayloadBytes) + len(at.result.Result) + len(at.result.ResultBytes)
+	n += int(at.outputStream.recent.creditCost) // the stream is closed, so it needs no lock
 	if e := at.result.Error; e != nil {
 		n += len(e.Message) + len(e.Stack)
 	}

@@ -278,7 +278,8 @@ func (cr *callRegistry) handleDisconnect() {
 //   - The handler has already returned.
 //   - The handler's context has been cancelled. The error is the cancellation cause.
 //
-// A job's output is not stored. The cluster only buffers the most recent output for a short time.
+// The cluster stores the last 1 MiB of a job's JSON values, but not raw bytes or a call's output. A retry
+// replaces the output since the last completed step or checkpoint, and a replay does not repeat the rest.
 // If no client is watching, the cluster does not slow the handler down.
 func (j *RawJob) Send(part any) error {
 	if j == nil || j.sink == nil {

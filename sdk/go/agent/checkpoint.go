@@ -34,6 +34,8 @@ type checkpointState struct {
 // data survives a crash of this process. It can be at most 256 KiB. Each checkpoint replaces the
 // previous checkpoint. When the job completes, its checkpoint is deleted.
 //
+// A checkpoint keeps the output that the handler has sent so far, so the next attempt should send only the rest.
+//
 // Checkpoint blocks until the cluster has stored the data. If Checkpoint returns an error, the next
 // attempt may receive an older checkpoint. If ctx or the attempt is cancelled, the error is the
 // cancellation cause. In the handler of a call, Checkpoint stores nothing.
@@ -51,6 +53,7 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	data = bytes.Clone(data) // the message may still be queued when Checkpoint returns
 	at := j.attempt
 	state := &at.checkpoints
+	checkpoint := &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Data: data, OutputBytes: new(at.outputStream.size())}
 
 	state.saveSlotOnce.Do(func() { state.saveSlot = make(chan struct{}, 1) })
 	select {
@@ -66,13 +69,13 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	state.mu.Lock()
 	state.lastSentSeq++
 	state.ackCh = acks
-	message := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: state.lastSentSeq, Data: data}}
+	checkpoint.Seq = state.lastSentSeq
 	state.mu.Unlock()
 
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		at.queueUnlessAbandoned(message)
+		at.queueUnlessAbandoned(wire.Message{Checkpoint: checkpoint})
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {

@@ -26,12 +26,17 @@ type outputStream struct {
 	// pointer sendQueue.disconnectCh, which changes with each new connection.
 	creditBytes        int64
 	creditedConnection *chan struct{}
+	recent             recentOutput
 	closed             bool
 }
 
 // sendChunk waits for flow control credit and then sends one part of the output. If the agent is
-// disconnected, the part is dropped, which leaves a gap in the output.
+// disconnected, the part is only added to the recent output.
 func (at *attempt) sendChunk(chunk *wire.Chunk) error {
+	if at.steps.repeatsKeptOutput(at.ctx) {
+		return nil
+	}
+
 	chunk.Job, chunk.Fence = at.id(), at.fence()
 	at.logBuffer.mu.Lock()
 	chunk.PrecedingLogSeq = at.logBuffer.lastLineSeq
@@ -39,8 +44,8 @@ func (at *attempt) sendChunk(chunk *wire.Chunk) error {
 
 	stream := &at.outputStream
 	for {
-		conn := at.sendQueue.disconnectCh.Load()
 		stream.mu.Lock()
+		conn := at.sendQueue.disconnectCh.Load()
 		if conn != stream.creditedConnection {
 			stream.creditedConnection = conn
 			stream.creditBytes = wire.InitialOutputCredit
@@ -54,6 +59,7 @@ func (at *attempt) sendChunk(chunk *wire.Chunk) error {
 			chunk.OutputOffset = stream.nextByteOffset
 			stream.nextByteOffset += chunk.OutputLength()
 			stream.creditBytes -= chunk.CreditCost()
+			stream.recent.add(chunk)
 			if conn != nil && !at.revoked.Load() { // after a reconnect, the part would not count against the new credit
 				at.sendQueue.queueControl(wire.Message{Chunk: chunk})
 			}

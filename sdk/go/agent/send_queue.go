@@ -69,13 +69,13 @@ func (q *sendQueue) whenDisconnected() <-chan struct{} {
 	return nil
 }
 
-// startSession marks the queue as connected and queues the unacknowledged results.
-func (q *sendQueue) startSession(results []*attempt) {
+// startSession marks the queue as connected and queues the resent output and the unacknowledged results.
+func (q *sendQueue) startSession(results []*attempt, output ...wire.Message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	link := make(chan struct{})
 	q.disconnectCh.Store(&link)
-	q.controlMessages = nil
+	q.controlMessages = output
 	q.attemptsWithResults = results
 	q.wakeWriter()
 }

@@ -15,7 +15,7 @@ import (
 // the attempt with which the job's current output begins.
 type WatchOptions struct {
 	// Attempt is the number of the attempt to start at. Zero means the first one with output from a
-	// completed step, or else the latest.
+	// completed step or checkpoint, or else the latest.
 	Attempt int
 	// After makes the stream resume after the part with this ID. The ID remains valid even if you
 	// received it from a different node.

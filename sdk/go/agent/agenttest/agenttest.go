@@ -88,9 +88,8 @@ type Job struct {
 	Parent            job.ID
 	// FailureOf simulates a failure handler's job. See also [RunWithFailureHandler].
 	FailureOf *job.FailedJob
-	// IsCall invokes the handler as a call instead of a job. Values that the handler passes to Send
-	// appear in Outcome.Parts. A call uses only the fields Type, Payload, PayloadBytes, Timeout and
-	// Traceparent.
+	// IsCall invokes the handler as a call instead of a job. A call uses only the fields Type, Payload,
+	// PayloadBytes, Timeout and Traceparent.
 	IsCall bool
 }
 
@@ -134,7 +133,8 @@ type Outcome struct {
 	Children []Child
 	// Checkpoint is the last checkpoint that the handler saved.
 	Checkpoint []byte
-	// Parts holds the values that the handler of a call sent with [agent.RawJob.Send].
+	// Parts holds the values that the handler sent with [agent.RawJob.Send], without those that a later
+	// attempt replaced.
 	Parts []Part
 	// FailureHandler is the outcome of the handler that [RunWithFailureHandler] ran, or nil.
 	FailureHandler *Outcome

@@ -19,7 +19,7 @@
 // then replayed from the beginning, up to 1,000 times. A virtual clock skips the time in between. Set
 // Job.Children to run a parent with real or fake children.
 //
-// Set Job.IsCall to invoke the handler as a call. Outcome.Parts then holds the values that it
+// Set Job.IsCall to invoke the handler as a call. Outcome.Parts holds the values that a job or call
 // streamed.
 //
 // The package works inside a [testing/synctest] bubble, where timeouts and leases take no real

@@ -50,7 +50,9 @@ type fakeNode struct {
 	// lastLogSeq is the number of the last log line of each attempt.
 	lastLogSeq      map[job.Fence]int64
 	recordedOutcome Outcome
-	cluster         *cluster
+	// keptParts is the number of recorded parts that a later attempt does not replace.
+	keptParts int
+	cluster   *cluster
 }
 
 func newFakeNode(d *wire.Dispatch, c *cluster, isCall bool, lease time.Duration) *fakeNode {
@@ -174,11 +176,16 @@ func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wi
 			AckedThroughSeq: msg.Log.Lines[len(msg.Log.Lines)-1].Seq,
 		}})
 	case msg.Step != nil:
+		isSuccess := msg.Step.Attempt > 0 && msg.Step.Error == nil
+		if isSuccess && msg.Step.Job == root {
+			n.keepOutput()
+		}
 		n.cluster.handleStep(msg.Step)
 	case msg.Checkpoint != nil:
 		n.cluster.jobs[msg.Checkpoint.Job].dispatch.Checkpoint = msg.Checkpoint.Data
 		if msg.Checkpoint.Job == root {
 			n.recordedOutcome.Checkpoint = msg.Checkpoint.Data
+			n.keepOutput()
 		}
 		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{
 			Job:   msg.Checkpoint.Job,
@@ -188,6 +195,9 @@ func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wi
 	case msg.Progress != nil && msg.Progress.Job == root:
 		n.recordProgress(msg.Progress)
 	case msg.Result != nil:
+		if msg.Result.Job == root && n.cluster.root.continuation != nil {
+			n.keepOutput()
+		}
 		n.cluster.handleResult(msg.Result)
 		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{
 			Job:      msg.Result.Job,
@@ -195,8 +205,15 @@ func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wi
 			Accepted: true,
 		}})
 	case msg.Chunk != nil:
-		n.recordChunk(msg.Chunk)
-		replies = append(replies, wire.Message{Credit: &wire.Credit{CallID: msg.Chunk.CallID, Bytes: msg.Chunk.CreditCost()}})
+		if n.isCall || msg.Chunk.Job == root {
+			n.recordChunk(msg.Chunk)
+		}
+		replies = append(replies, wire.Message{Credit: &wire.Credit{
+			CallID: msg.Chunk.CallID,
+			Job:    msg.Chunk.Job,
+			Fence:  msg.Chunk.Fence,
+			Bytes:  msg.Chunk.CreditCost(),
+		}})
 	case msg.Reply != nil:
 		reply := msg.Reply
 		n.recordResult(&wire.Result{
@@ -223,6 +240,11 @@ func (n *fakeNode) isFirstAttempt(id job.ID, fence job.Fence) bool {
 // flushCluster returns the cluster's messages, and records the job's result once the test is over.
 func (n *fakeNode) flushCluster() []wire.Message {
 	messages := n.cluster.flush()
+	for _, m := range messages {
+		if m.Dispatch != nil && m.Dispatch.Job == n.jobDispatch.Job {
+			n.recordedOutcome.Parts = n.recordedOutcome.Parts[:n.keptParts]
+		}
+	}
 	if n.cluster.isDone() {
 		n.recordResult(n.cluster.root.result)
 	}
@@ -257,8 +279,10 @@ func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 	}}
 }
 
-// recordChunk records one chunk of a call's response. The chunk is a log line, a progress report or
-// a response part.
+// keepOutput protects the job's output so far from being replaced by a later attempt.
+func (n *fakeNode) keepOutput() { n.keptParts = len(n.recordedOutcome.Parts) }
+
+// recordChunk records a part of the output, or a call's log line or progress report.
 func (n *fakeNode) recordChunk(chunk *wire.Chunk) {
 	switch {
 	case chunk.LogLine != nil:

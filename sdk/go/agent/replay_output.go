@@ -1,0 +1,15 @@
+package agent
+
+import "context"
+
+// repeatsKeptOutput reports whether the caller is replaying code whose output the cluster has kept. A function
+// step that succeeds keeps all output before it, and a new attempt replaces the rest.
+func (s *stepState) repeatsKeptOutput(ctx context.Context) bool {
+	s.mu.Lock()
+	precedesSuccess := s.history.delivered.highest < s.lastEarlierSuccess
+	mayBeInFunction := s.end.holds > 0
+	s.mu.Unlock()
+
+	// A step's function can send from any goroutine, and its output is always new.
+	return precedesSuccess && (!mayBeInFunction || findCaller(ctx) == fromHandlerGoroutine)
+}
