@@ -15,6 +15,7 @@ import (
 // registerOptionalFeatures adds the handlers and middleware without which some cases are skipped.
 func registerOptionalFeatures(a *agent.Agent) {
 	agent.Handle(a, "conformance.steps", stepstest.Run)
+	agent.Handle(a, "conformance.stream", runStreamActions)
 	agent.Handle(a, "conformance.pinned", stepstest.Run)
 	agent.Handle(a, "conformance.middleware", func(context.Context, *agent.Job[any]) (string, error) { return "handler", nil })
 	declaring := task.Definition[any, any]{Type: "conformance.declared", MaxAttempts: 1, Timeout: 30 * time.Second}
