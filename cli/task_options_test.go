@@ -39,6 +39,7 @@ var optionCases = map[string]optionCase{
 	"fairness_key_from": {`"payload.user"`, "fairness_key", "ada"},
 	"requires":          {`"zone=a"`, "requires", "zone=a"},
 	"placement":         {`"pack"`, "placement", "pack"},
+	"resources":         {`{"gpu":2}`, "resources", `"gpu":2`},
 	"on_failure":        {`"cleanup"`, "on_failure", "cleanup"},
 	"retention":         {`"5h"`, "retention", "5h"},
 	"secrets":           {`["key"]`, "secrets", "key"},
