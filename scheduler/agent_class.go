@@ -46,6 +46,7 @@ type agentClass struct {
 	selectorIndexKey  selector.IndexKey
 	selectorIsInvalid bool
 	poolMembership
+	resourcePoolState
 	// queuedForMatching is set while the class is in readyGroups.classesToMatch.
 	queuedForMatching bool
 }

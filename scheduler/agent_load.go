@@ -89,6 +89,7 @@ func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 		Gauges:        maps.Clone(a.gauges),
 	}
 	load.Handlers = a.listHandlerStatuses()
+	load.Resources = a.resourceUsage()
 	load.Credit = t.credits.availableCredit(a)
 	load.Backoff = t.credits.backoffStatus(a)
 

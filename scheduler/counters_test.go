@@ -74,10 +74,23 @@ func (h *harness) checkAgentCounters(t *leaderTerm) {
 		h.wantCount(key, "unreportedAttempts", a.unreportedAttempts, unreported)
 		h.wantCount(key, "unackedKiB", a.unackedKiB, unackedKiB)
 		h.checkShareCounters(a)
+		h.checkUnitCounters(a)
 		attempts, inflightKiB = attempts+len(a.attempts), inflightKiB+unackedKiB
 	}
 	h.wantCount("all agents", "the number of attempts", attempts, len(t.attempts.byJobID))
 	h.wantCount("all agents", "inflightKiB", t.credits.inflightKiB, inflightKiB)
+}
+
+func (h *harness) checkUnitCounters(a *agent) {
+	var want agentUnits
+	for _, att := range a.attempts {
+		if att.units != nil && !att.slotFreed {
+			want.addUsed(att.constraints.resources, 1)
+		}
+	}
+	if !maps.Equal(a.units.used.Map(), want.used.Map()) {
+		h.t.Errorf("%s: the used units are %v, want %v", a.key, a.units.used, want.used)
+	}
 }
 
 func (h *harness) checkShareCounters(a *agent) {

@@ -91,10 +91,14 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 		for _, entry := range a.poolHeapEntries {
 			entry.class.markUnavailable(entry)
 		}
+		a.units.couldStartJob = false
 		return
 	}
 
 	class.availableAgents.insertOrFix(&a.classHeapEntry)
+	if a.hasResources() {
+		cr.readyGroups.limiters.resources.noteAvailability(a)
+	}
 	cr.readyGroups.queueClassForMatching(class)
 	for _, entry := range a.poolHeapEntries {
 		entry.class.markAvailable(entry)

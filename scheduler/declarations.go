@@ -128,6 +128,7 @@ func (d *declarationState) trackUpgrade(isSupported bool, now job.Time) {
 func (t *leaderTerm) declarationsLoop(ctx context.Context) {
 	ticker := time.NewTicker(censusInterval)
 	defer ticker.Stop()
+	storesResources := t.scheduler.cfg.Machine.SchemaVersion() >= gate.Resources
 	for {
 		select {
 		case <-ctx.Done():
@@ -153,6 +154,10 @@ func (t *leaderTerm) declarationsLoop(ctx context.Context) {
 		now := machine.Now()
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			t.declarations.trackUpgrade(isSupported, now)
+			if !storesResources && machine.SchemaVersion() >= gate.Resources {
+				storesResources = true
+				t.storeAgentResources(fx)
+			}
 			t.declarations.problems = result.Problems
 			t.declarations.counted = fleet.Programs()
 			for _, welcome := range welcomes {

@@ -92,6 +92,7 @@ func (q *fairQueue) addLane(t *tenant, now time.Duration) *tenantLane {
 		}
 		t.addInflight(0, now)
 		lane.offset = t.enter(q)
+		t.laneCount++
 	}
 
 	if len(q.lanes) == 1 {
@@ -117,6 +118,9 @@ func (q *fairQueue) addLane(t *tenant, now time.Duration) *tenantLane {
 func (q *fairQueue) removeLane(l *tenantLane) {
 	minheap.Remove(&q.lanes, l, laneBefore)
 	delete(q.laneByTenant, l.tenant)
+	if l.tenant != nil {
+		l.tenant.laneCount--
+	}
 	l.removeFromTenant()
 	if len(q.lanes) == 1 {
 		q.lanes[0].removeFromTenant()

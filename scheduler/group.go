@@ -98,7 +98,7 @@ func (g *readyGroup) firstJob() window.Job {
 }
 
 // agentRequirement specifies the agents that may run a group's jobs. It has a queue and a type, and
-// optionally a selector and a placement strategy.
+// optionally a selector, a placement strategy and resources.
 type agentRequirement struct {
 	queue                   model.Key
 	jobType                 string
@@ -109,12 +109,14 @@ type agentRequirement struct {
 	onlyAgentID string
 	// restoredAgentID, if set, is the ID of an agent that is eligible even if it accepts no other jobs.
 	restoredAgentID string
+	// resources, if set, are the units that an agent must have in all.
+	resources resourceNeeds
 }
 
 // needsPool reports whether the requirement needs its own pool of agents. A pool is needed if the
-// requirement has a selector, a placement strategy, a specific agent or an ancestor's pin.
+// requirement has a selector, a placement strategy, resources, a specific agent or an ancestor's pin.
 func (r *agentRequirement) needsPool() bool {
-	return r.selectorText != "" || r.placement != "" || r.onlyAgentID != "" || model.MayNameAncestor(r.pinnedVersion)
+	return r.selectorText != "" || r.placement != "" || r.resources != "" || r.onlyAgentID != "" || model.MayNameAncestor(r.pinnedVersion)
 }
 
 // groupClassLink connects a group of pending jobs to a class of agents that can run them. The class

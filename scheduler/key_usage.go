@@ -84,13 +84,24 @@ func (li *limiters) collectKeyUsage(namespace string, prefetched map[*tenant]int
 		}
 		if usage := find(model.KeyOf(namespace, key.fairnessKey)); usage != nil {
 			usage.RunningUnits = max(0, usage.RunningUnits-prefetched[t])
-			usage.TenantUsageByQueue = append(usage.TenantUsageByQueue, api.TenantUsage{
+			addTenantUsage(usage, api.TenantUsage{
 				Queue:       nameWithoutNamespace(key.queue),
 				Weight:      t.weight,
 				RunningJobs: t.inflight - prefetched[t],
 			})
 		}
 	}
+}
+
+// addTenantUsage keeps one entry for each queue, in which jobs with and without resources have separate tenants.
+func addTenantUsage(usage *api.KeyUsage, added api.TenantUsage) {
+	for i := range usage.TenantUsageByQueue {
+		if listed := &usage.TenantUsageByQueue[i]; listed.Queue == added.Queue {
+			listed.RunningJobs += added.RunningJobs
+			return
+		}
+	}
+	usage.TenantUsageByQueue = append(usage.TenantUsageByQueue, added)
 }
 
 // addWaitingJobsToUsage counts the blocked jobs in the queue q and adds them to usage.Waiting.

@@ -166,7 +166,7 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 
 // unblockLimitWaiters unblocks groups whose limits have capacity again, one group at a time. It
 // stops and returns true as soon as some agent class has both a pending job and a free agent. It
-// returns false if no more groups can be unblocked.
+// also does so if a job with resources may fit. It returns false if no more groups can be unblocked.
 func (rg *readyGroups) unblockLimitWaiters() bool {
 	limiters := rg.limiters
 	for len(limiters.limitsToRecheck) > 0 {
@@ -190,9 +190,9 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		next.group.blockedBy = nil
 		next.group.missedChances++ // a dispatch resets the count
 		rg.offerGroupToClasses(next.group)
-		if len(rg.classesToMatch) > 0 {
+		if rg.hasWork() {
 			return true
 		}
 	}
-	return len(rg.classesToMatch) > 0
+	return rg.hasWork()
 }

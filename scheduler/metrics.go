@@ -72,7 +72,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 
 	registerGauges(s, reg)
 	if reg != nil {
-		reg.MustRegister(newQueueMetrics(s))
+		reg.MustRegister(newQueueMetrics(s), newResourceMetrics(s))
 	}
 	return m
 }

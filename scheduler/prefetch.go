@@ -48,7 +48,7 @@ func (a *agent) maxInflightJobs() int {
 	jobDuration := a.avgJobDuration
 	slots := a.registration.Slots
 	runsShortJobs := jobDuration > 0 && jobDuration < shortJobThreshold(a.commitLatency)
-	if a.prefetchSuspended || a.remoteTimeouts != nil || !runsShortJobs {
+	if a.prefetchSuspended || a.remoteTimeouts != nil || a.hasResources() || !runsShortJobs {
 		return slots
 	}
 

@@ -36,6 +36,8 @@ type queueShare struct {
 	tentative int
 	// untimed is the part of inflight that is not charged as time passes; see attempt.isUntimed.
 	untimed int
+	// untimedExtraLoad is the part of extraLoad that belongs to those attempts.
+	untimedExtraLoad int64
 }
 
 // isUntimed reports whether the attempt's slot is not charged as time passes. The leader does not know when a
@@ -44,7 +46,8 @@ func (att *attempt) isUntimed() bool { return att.startsAfterReturns != 0 || att
 
 // updateUsage charges the slots that the queue has held since the previous call.
 func (s *queueShare) updateUsage(now time.Duration) {
-	s.usage += float64(s.inflight-s.tentative-s.untimed) * (now - s.usageAt).Seconds() / float64(s.weight)
+	slots := float64(s.inflight-s.tentative-s.untimed) + float64(s.extraLoad-s.untimedExtraLoad)/wholeShare
+	s.usage += slots * (now - s.usageAt).Seconds() / float64(s.weight)
 	s.usageAt = now
 }
 
@@ -71,6 +74,7 @@ func (qs *queueShares) shareOf(a *agent, queue model.Key, now time.Duration) *qu
 		share = &queueShare{tenant: tenant{weight: qs.limiters.queueWeight(queue)}}
 		a.shares.byQueue[queue] = share
 	}
+	share.countsShares = a.hasResources()
 	share.updateUsage(now)
 	return share
 }
@@ -108,11 +112,13 @@ func (qs *queueShares) acquire(att *attempt) {
 	}
 
 	share := qs.occupy(att.agent, att.queue)
+	share.extraLoad += att.extraSlots
 	// A long job that took a slot that no other queue wanted must not count against its queue later.
 	// An agent has no class while a new leader loads its attempts, so its other queues are unknown.
 	att.uncontended = att.agent.class != nil && !att.agent.hasJobsOutside(att.queue)
 	if att.uncontended {
 		share.untimed++
+		share.untimedExtraLoad += att.extraSlots
 	}
 }
 
@@ -133,6 +139,10 @@ func (qs *queueShares) release(att *attempt) {
 	now := qs.clock.now()
 	share := qs.shareOf(a, att.queue, now)
 	share.inflight--
+	share.extraLoad -= att.extraSlots
+	if att.uncontended {
+		share.untimedExtraLoad -= att.extraSlots
+	}
 	if att.isUntimed() {
 		share.untimed--
 	}
@@ -181,49 +191,74 @@ func (qs *queueShares) updateWeights() {
 }
 
 // nextGroupFor returns the group whose first job an enabled agent should receive next, or nil. It
-// compares the next group of each queue in the agent's class and in each of its pools.
+// compares the next group of each queue in the agent's class and in each of its pools without resources.
 func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
-	var (
-		best slotCandidate
-		// lowestUsage covers the queues whose next jobs have the same priority as the best one.
-		lowestUsage float64
-	)
-	now := qs.clock.now()
-	consider := func(c *agentClass) {
-		for _, q := range c.queues {
-			g := qs.readyGroups.nextDispatchableGroup(q)
-			if g == nil {
-				continue
-			}
+	contest := qs.newContest(a)
+	contest.enterGroupsWithoutResources()
+	return contest.winner()
+}
 
-			next := slotCandidate{group: g, job: g.firstJob()}
-			usage := 0.0
-			if a.shares != nil { // otherwise, no queue has used the agent
-				share := qs.shareOf(a, q.key, now)
-				next.rank = share.rank(0)
-				next.wouldPrefetch = !a.hasFreeSlot() && qs.credits.mayPrefetch(g.key.jobType, g.constraints)
-				usage = share.usage
-			}
+// slotContest compares the groups that compete for an agent's next slot.
+type slotContest struct {
+	shares *queueShares
+	agent  *agent
+	now    time.Duration
+	best   slotCandidate
+	// lowestUsage covers the queues whose next jobs have the same priority as the best one.
+	lowestUsage float64
+}
 
-			if best.group == nil || next.job.Priority > best.job.Priority {
-				lowestUsage = usage
-			} else if next.job.Priority == best.job.Priority {
-				lowestUsage = min(lowestUsage, usage)
-			}
-			if best.group == nil || next.before(&best) {
-				best = next
-			}
+func (qs *queueShares) newContest(a *agent) slotContest {
+	return slotContest{shares: qs, agent: a, now: qs.clock.now()}
+}
+
+func (sc *slotContest) enterGroupsWithoutResources() {
+	sc.enterClass(sc.agent.class)
+	for _, e := range sc.agent.poolHeapEntries {
+		if !e.class.needsResources() {
+			sc.enterClass(e.class)
 		}
 	}
+}
 
-	consider(a.class)
-	for _, e := range a.poolHeapEntries {
-		consider(e.class)
+func (sc *slotContest) enterClass(c *agentClass) {
+	for _, q := range c.queues {
+		if g := sc.shares.readyGroups.nextDispatchableGroup(q); g != nil {
+			sc.enter(g)
+		}
 	}
-	if a.shares != nil {
-		a.shares.minUsage = max(a.shares.minUsage, lowestUsage)
+}
+
+func (sc *slotContest) enter(g *readyGroup) {
+	a, qs := sc.agent, sc.shares
+	next := slotCandidate{group: g, job: g.firstJob()}
+	usage := 0.0
+	if a.shares != nil { // otherwise, no queue has used the agent
+		share := qs.shareOf(a, g.key.queue, sc.now)
+		next.rank = share.rank(0)
+		next.wouldPrefetch = !a.hasFreeSlot() && qs.credits.mayPrefetch(g.key.jobType, g.constraints)
+		usage = share.usage
 	}
-	return best.group
+
+	if sc.best.group == nil || next.job.Priority > sc.best.job.Priority {
+		sc.lowestUsage = usage
+	} else if next.job.Priority == sc.best.job.Priority {
+		sc.lowestUsage = min(sc.lowestUsage, usage)
+	}
+	if sc.best.group == nil || next.before(&sc.best) {
+		sc.best = next
+	}
+}
+
+// winner ends the contest. It returns nil if no group has entered.
+func (sc *slotContest) winner() *readyGroup {
+	if shares := sc.agent.shares; shares != nil {
+		if sc.best.group != nil && sc.agent.hasResources() {
+			sc.coverQueuesAwaitingUnits()
+		}
+		shares.minUsage = max(shares.minUsage, sc.lowestUsage)
+	}
+	return sc.best.group
 }
 
 // slotCandidate is a group that competes for an agent's next slot.

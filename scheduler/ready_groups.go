@@ -89,6 +89,9 @@ func (rg *readyGroups) addToWindow(g *readyGroup, j window.Job) {
 func (rg *readyGroups) removeJob(k groupKey, id job.ID) {
 	if g := rg.groups[k]; g != nil {
 		g.jobWindow.Remove(id)
+		if g.needsResources() {
+			rg.limiters.resources.markStale() // the job may hold units
+		}
 		rg.removeIfUnused(g)
 	}
 }
@@ -314,6 +317,9 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentCl
 // member, the groups that the class serves become available for matching.
 func (rg *readyGroups) addClassMember(c *agentClass) {
 	c.enabledAgentCount++
+	if c.needsResources() {
+		rg.limiters.resources.markStale()
+	}
 	switch {
 	case c.enabledAgentCount > 1: // the first member has done the work
 	case c.poolRequirement != nil:
@@ -327,6 +333,9 @@ func (rg *readyGroups) addClassMember(c *agentClass) {
 // member, the class is unlinked from its groups.
 func (rg *readyGroups) removeClassMember(c *agentClass) {
 	c.enabledAgentCount--
+	if c.needsResources() {
+		rg.limiters.resources.markStale()
+	}
 	if c.enabledAgentCount > 0 {
 		return
 	}
@@ -387,6 +396,9 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 		return
 	}
 
+	if g.needsResources() {
+		rg.limiters.resources.noteOffer(g)
+	}
 	admitted := rg.passGatesOrBlock(g)
 	if g.jobWindow.NeedsRefill() {
 		rg.requestRefill(g)
@@ -397,6 +409,9 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 
 	first := g.firstJob()
 	fair := rg.limiters.fairQueues[g.key.queue] && g.reservationSeq == 0
+	if fair && g.needsResources() {
+		rg.limiters.resources.admitTenant(g)
+	}
 	for _, l := range g.classLinks {
 		if fair {
 			l.class.addToFairQueue(l, first, rg.limiters.clock.now())
@@ -407,14 +422,20 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 	}
 }
 
-// queueClassForMatching queues a class for matching if it has both pending jobs and credit.
+// queueClassForMatching queues a class for matching if it has both pending jobs and credit. The
+// resourceLine matches the pools with resources instead.
 func (rg *readyGroups) queueClassForMatching(c *agentClass) {
-	if c.queuedForMatching || len(c.availableAgents.entries) == 0 || !c.hasReadyLinks() {
+	if c.queuedForMatching || len(c.availableAgents.entries) == 0 || !c.hasReadyLinks() || c.needsResources() {
 		return
 	}
 	c.queuedForMatching = true
 	rg.classesToMatch = append(rg.classesToMatch, c)
 	chanutil.Notify(rg.dispatchWakeup)
+}
+
+// hasWork reports whether a dispatch may be possible without unblocking a group.
+func (rg *readyGroups) hasWork() bool {
+	return len(rg.classesToMatch) > 0 || rg.limiters.resources.stale
 }
 
 // enableFairness switches a queue to fair queuing between its tenants.

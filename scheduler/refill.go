@@ -41,6 +41,9 @@ func (rg *readyGroups) requestRefill(g *readyGroup) {
 		return
 	}
 	g.refilling = true
+	if line := rg.limiters.resources; g.needsResources() {
+		line.loadingGroups = append(line.loadingGroups, g)
+	}
 	rg.refillQueue = append(rg.refillQueue, g)
 	chanutil.Notify(rg.refillWakeup)
 }

@@ -334,9 +334,9 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 }
 
 // sameRegistration reports whether a and b describe the same session with the same status. The other
-// fields come from the hello, which an agent sends once per session.
+// fields come from the hello, which an agent sends once per session. A row may predate gate.Resources, though.
 func sameRegistration(a, b *model.Agent) bool {
-	return a.Session == b.Session && a.Node == b.Node && a.Status == b.Status
+	return a.Session == b.Session && a.Node == b.Node && a.Status == b.Status && slices.Equal(a.Resources, b.Resources)
 }
 
 // canResume reports whether a welcome would be redundant: the agent has nothing to resend, has the

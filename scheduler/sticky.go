@@ -65,6 +65,10 @@ func (pl *placement) stickyAgentEligible(sticky *stickyKeyState, requirement age
 		return false
 	}
 
+	if !a.registration.Resources.Covers(requirement.resources.resources()) {
+		return false
+	}
+
 	if selector.IsSimple(requirement.selectorText) {
 		costBudget := budget.WithLimit(inlineSelectorCostLimit)
 		sel, err := pl.selectorCache.Parse(requirement.selectorText)

@@ -47,12 +47,16 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantSt
 			status.WaitingIsLowerBound = status.WaitingIsLowerBound || !g.jobWindow.HoldsAllJobs
 		}
 	}
+	t.limiters.mergeResourceTenants(byTenant)
 	maps.DeleteFunc(byTenant, func(_ *tenant, status *api.TenantStatus) bool {
 		return status.Running == 0 && !tenantHasWaitingJobs(status)
 	})
 
 	// Each agent class has its own order. Use the class that the tenant entered last.
 	rank := func(member *tenant) tenantRank {
+		if member.countsShares {
+			return member.rank(0)
+		}
 		if len(member.offsets) == 0 {
 			return member.rank(-member.usage)
 		}
@@ -84,3 +88,17 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantSt
 }
 
 func tenantHasWaitingJobs(s *api.TenantStatus) bool { return s.Waiting > 0 || s.WaitingIsLowerBound }
+
+// mergeResourceTenants leaves one status for a fairness key that has jobs both with and without resources.
+func (li *limiters) mergeResourceTenants(byTenant map[*tenant]*api.TenantStatus) {
+	for member, status := range byTenant {
+		key := member.tenantKey
+		key.countsShares = false
+		if merged := byTenant[li.tenants[key]]; member.countsShares && merged != nil {
+			merged.Running += status.Running
+			merged.Waiting += status.Waiting
+			merged.WaitingIsLowerBound = merged.WaitingIsLowerBound || status.WaitingIsLowerBound
+			delete(byTenant, member)
+		}
+	}
+}
