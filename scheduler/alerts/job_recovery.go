@@ -53,11 +53,11 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 		work := budget.New(ctx, selectorBudget)
 		agents := sliceutil.Filter(r.machine.Agents(), func(a *model.Agent) bool { return serves(a, p) })
 		for _, group := range pending {
-			if !anyMatches(agents, group.Selector, work) {
+			if !anyMatches(agents, group.Selector, group.Resources, work) {
 				return fmt.Sprintf("job %d is still pending", group.Job)
 			}
 		}
-		return reasonUnless(anyMatches(agents, j.Requires, work), reason)
+		return reasonUnless(anyMatches(agents, j.Requires, j.Resources, work), reason)
 	case api.ConditionBacklogOld:
 		limit := r.machine.Settings().EffectiveSettings().HealthBacklogAge
 		if len(pending) > 0 && r.report.CheckedAt.Sub(pending[0].ReadyAt) >= limit {
@@ -89,9 +89,9 @@ func serves(a *model.Agent, p *model.AlertProblem) bool {
 	return available && a.Namespace == model.StoredNamespace(p.Namespace) && a.Serves(p.Queue, p.Type)
 }
 
-// anyMatches reports whether one of the agents satisfies a selector. A selector that uses gauges matches any
-// agent, as in the health check. The result is false if the selector is invalid or the budget runs out.
-func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) bool {
+// anyMatches reports whether one of the agents satisfies a selector and has the resources. A selector that uses
+// gauges matches any agent, as in the health check. The result is false if the selector is invalid or the budget runs out.
+func anyMatches(agents []*model.Agent, requires string, needs job.Resources, work *budget.Budget) bool {
 	cache := selector.Cache{MaxBytes: 1 << 20}
 	parsed, err := cache.ParseWithin(requires, work)
 	if err != nil {
@@ -99,7 +99,7 @@ func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) boo
 	}
 
 	matched := slices.ContainsFunc(agents, func(a *model.Agent) bool {
-		return parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
+		return a.Resources.Covers(needs) && (parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work))
 	})
 	return matched && work.Err() == nil
 }

@@ -31,13 +31,16 @@ type pool struct {
 
 // demand is what a job requires of an agent, other than a queue and a handler.
 type demand struct {
-	selector string
-	pinned   bool
+	selector  string
+	pinned    bool
+	resources string
 }
 
 // supply counts the agents that have a job's queue and handler, by whether they can take the job.
 type supply struct {
 	usable, cordoned, offline, mismatched int
+	// tooSmall counts the mismatched agents that lack only resources.
+	tooSmall int
 	// returning counts the cordoned agents whose cordon has an end time.
 	returning int
 }
@@ -103,10 +106,10 @@ func indexKeysOf(a *model.Agent) (keys []handler) {
 	return slices.Compact(keys)
 }
 
-// supplyFor counts the agents for the jobs that have a queue, a handler and a selector. It returns an
-// error if the selector is invalid. Ignore the results if the budget is exhausted.
+// supplyFor counts the agents for the jobs that have a queue, a handler, a selector and resources. It returns
+// an error if the selector is invalid. Ignore the results if the budget is exhausted.
 func (c *Checker) supplyFor(
-	n *namespace, queue string, h handler, requires string, work *budget.Budget,
+	n *namespace, queue string, h handler, requires string, needs job.Resources, work *budget.Budget,
 ) (sum supply, err error) {
 	parsed, err := c.selectors.ParseWithin(requires, work)
 	if err != nil {
@@ -118,11 +121,11 @@ func (c *Checker) supplyFor(
 		return requires == "" || parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
 	}
 
-	wanted := demand{selector: requires, pinned: h.version != ""}
+	wanted := demand{selector: requires, pinned: h.version != "", resources: needs.String()}
 	for _, p := range n.pools(queue, h) {
 		counts, ok := p.supplies[wanted]
 		if !ok {
-			counts = n.countSupply(p.agents, wanted.pinned, matches)
+			counts = n.countSupply(p.agents, wanted.pinned, needs, matches)
 			if work.Err() == nil {
 				p.supplies[wanted] = counts
 			}
@@ -132,6 +135,7 @@ func (c *Checker) supplyFor(
 		sum.cordoned += counts.cordoned
 		sum.offline += counts.offline
 		sum.mismatched += counts.mismatched
+		sum.tooSmall += counts.tooSmall
 		sum.returning += counts.returning
 		if sum.usable >= enoughAgents {
 			break
@@ -144,18 +148,23 @@ func (c *Checker) supplyFor(
 const enoughAgents = 100
 
 // countSupply classifies agents. One that was only just disconnected or cordoned is usable, because it may be restarting.
-func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func(*model.Agent) bool) (counts supply) {
+func (n *namespace) countSupply(
+	agents []*model.Agent, pinned bool, needs job.Resources, matches func(*model.Agent) bool,
+) (counts supply) {
 	grace := n.settings.HealthGrace
 	for _, a := range agents {
 		switch {
 		case counts.usable == enoughAgents:
 			return counts
-		case n.wentOffline(a) && matches(a):
+		case n.wentOffline(a) && a.Resources.Covers(needs) && matches(a):
 			counts.offline++
 		case a.Status.Offline() && n.now.Sub(a.DisconnectedAt) >= grace:
 			continue
 		case !matches(a):
 			counts.mismatched++
+		case !a.Resources.Covers(needs):
+			counts.mismatched++
+			counts.tooSmall++
 		case a.CordonBlocks(pinned) && n.now.Sub(a.Cordoned.At) >= grace:
 			counts.cordoned++
 			if a.Cordoned.Until != 0 {
@@ -178,6 +187,6 @@ func (n *namespace) wentOffline(a *model.Agent) bool {
 
 // isServed reports whether a connected agent has a queue and a handler.
 func (c *Checker) isServed(ctx context.Context, n *namespace, queue string, h handler) bool {
-	s, err := c.supplyFor(n, queue, h, "", budget.New(ctx, selectorBudget))
+	s, err := c.supplyFor(n, queue, h, "", nil, budget.New(ctx, selectorBudget))
 	return err != nil || s.connected() > 0 // the empty selector fails only if ctx has ended
 }

@@ -252,7 +252,7 @@ func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) b
 // blameAgents sets a condition's reason and fix if no agent can take j, and reports whether that is the case.
 func (c *Checker) blameAgents(ctx context.Context, n *namespace, found *api.Condition, j *model.Job) bool {
 	work := budget.New(ctx, selectorBudget)
-	agents, selectorErr := c.supplyFor(n, j.Queue, handler{j.Type, j.PinnedVersion}, j.Requires, work)
+	agents, selectorErr := c.supplyFor(n, j.Queue, handler{j.Type, j.PinnedVersion}, j.Requires, j.Resources.Positive(), work)
 	reason, fix := explainNoAgent(j.Type, &query.PendingGroup{PinnedVersion: j.PinnedVersion}, agents, selectorErr)
 	if reason == "" || work.Err() != nil {
 		return false
@@ -261,6 +261,9 @@ func (c *Checker) blameAgents(ctx context.Context, n *namespace, found *api.Cond
 	found.Reason = reason
 	if reason == api.HealthReasonSelectorUnmatched {
 		found.Selector = textutil.TruncateRunes(j.Requires, maxSelectorRunes)
+	}
+	if reason == api.HealthReasonResourcesExceeded {
+		found.Resources = j.Resources.Positive().String()
 	}
 	if reason == api.HealthReasonAgentsCordoned && agents.returning > 0 {
 		found.Severity = api.SeverityInfo

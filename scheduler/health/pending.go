@@ -101,7 +101,7 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 	for i := range groups {
 		group := &groups[i]
 		examined += group.Count
-		agents, selectorErr := c.supplyFor(n, b.queue, handler{b.jobType, group.PinnedVersion}, group.Selector, work)
+		agents, selectorErr := c.supplyFor(n, b.queue, handler{b.jobType, group.PinnedVersion}, group.Selector, group.Resources, work)
 		if work.Err() != nil {
 			n.skip(api.ConditionNoAgent, api.ConditionBacklogOld)
 			return ctx.Err()
@@ -125,6 +125,9 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 		noAgent.Since = group.ReadyAt
 		if reason == api.HealthReasonSelectorUnmatched {
 			noAgent.Selector = textutil.TruncateRunes(group.Selector, maxSelectorRunes)
+		}
+		if reason == api.HealthReasonResourcesExceeded {
+			noAgent.Resources = group.Resources.String()
 		}
 		setFix(&noAgent, "%s For details, run %s.", fix, n.command(job.ActionExplainJob.On(group.Job)))
 	}
@@ -198,6 +201,8 @@ func explainNoAgent(jobType string, group *query.PendingGroup, agents supply, se
 		return api.HealthReasonAgentsOffline, "Restart the agents, or start others."
 	case agents.cordoned > 0:
 		return api.HealthReasonAgentsCordoned, "Start or uncordon an agent."
+	case agents.tooSmall > 0:
+		return api.HealthReasonResourcesExceeded, "Start an agent that has enough, or cancel the jobs and submit them with fewer."
 	case agents.mismatched > 0:
 		return api.HealthReasonSelectorUnmatched, "Start or label a matching agent."
 	}

@@ -116,7 +116,7 @@ func TestSelectorIsEvaluatedOncePerAgent(t *testing.T) {
 	n.agents = slices.Repeat([]*model.Agent{a}, 10_000)
 	work := budget.New(t.Context(), selectorBudget) // less than one step for each agent and type
 	for _, h := range a.Capabilities {
-		if s, err := c.supplyFor(n, "q", handler{jobType: h.Type}, "zone=us", work); cmp.Or(err, work.Err()) != nil || s != (supply{mismatched: 10_000}) {
+		if s, err := c.supplyFor(n, "q", handler{jobType: h.Type}, "zone=us", nil, work); cmp.Or(err, work.Err()) != nil || s != (supply{mismatched: 10_000}) {
 			t.Fatalf("%s: got %+v, %v, %v", h.Type, s, err, work.Err())
 		}
 	}

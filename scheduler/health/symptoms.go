@@ -20,6 +20,7 @@ type causeKey struct {
 	kind                            string
 	informational                   bool
 	reason, selector, pinnedVersion string
+	resources                       string
 	rootError                       string
 	id                              string // set if the cause is unknown, so that the condition stays separate
 }
@@ -34,6 +35,7 @@ func causeOf(c *api.Condition, errs errorIndex) causeKey {
 		api.ConditionJobsExpired, api.ConditionScheduleBlocked:
 		key.reason = c.Reason
 		key.selector = c.Selector
+		key.resources = c.Resources
 		key.pinnedVersion = c.PinnedVersion
 	case api.ConditionDeadLetters: // the usual failures have no error, and are merged into one
 		key.rootError = errs.root(c.Error)

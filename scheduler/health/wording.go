@@ -23,6 +23,11 @@ func becauseClause(c *api.Condition) string {
 		return " because the selector in requires is invalid"
 	case api.HealthReasonSelectorUnmatched:
 		return fmt.Sprintf(" because no connected agent matches the selector %q", c.Selector)
+	case api.HealthReasonResourcesExceeded:
+		if c.Resources == "" { // an alert does not store them
+			return " because no connected agent has enough resources"
+		}
+		return " because no connected agent has the resources " + c.Resources
 	case api.HealthReasonSlotsHung:
 		return " because hung jobs hold the slots"
 	case api.HealthReasonPaused:
