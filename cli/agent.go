@@ -70,13 +70,24 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 
 	agents, err := a.client.Agents.Select(cmd.Context(), selector) // Print returns this error
 	now := time.Now()
+	header := []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "QUEUES", "TYPES", "VERSION", "SINCE"}
+	resourcesColumn := slices.Index(header, "BUSY") + 1
+	showsResources := slices.ContainsFunc(agents, func(ag api.Agent) bool { return resourceUsageText(ag) != "" })
+	if showsResources {
+		header = slices.Insert(header, resourcesColumn, "RESOURCES")
+	}
+
 	err = output.ListFormat[api.Agent]{
-		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "QUEUES", "TYPES", "VERSION", "SINCE"},
+		Header: header,
 		RowCells: func(ag api.Agent) []any {
-			return []any{
+			cells := []any{
 				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), strings.Join(ag.Queues, ","),
 				agentTypesText(ag), ag.Version, output.FormatAge(agentStatusSince(ag), now),
 			}
+			if showsResources {
+				cells = slices.Insert(cells, resourcesColumn, any(resourceUsageText(ag)))
+			}
+			return cells
 		},
 		EmptyMessage: empty,
 	}.Print(a.out, output.SliceSeq(agents, err))
@@ -138,6 +149,7 @@ func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 		"group", ag.Group,
 		"status", agentStatusText(*ag),
 		"busy", slotUsageText(*ag),
+		"resources", resourceUsageText(*ag),
 		"credit", agentCreditText(*ag),
 		"backoff", agentBackoffText(*ag, now),
 		"problems", handlerProblemsText(ag.Load),
@@ -169,6 +181,26 @@ func slotUsageText(ag api.Agent) string {
 		text += fmt.Sprintf(" +%d", ag.Load.Waiting)
 	}
 	return text
+}
+
+// resourceUsageText returns the units in use of each of the agent's resources, such as "gpu 3/4 (1 held)".
+func resourceUsageText(ag api.Agent) string {
+	var parts []string
+	if ag.Load == nil {
+		for _, r := range ag.Resources {
+			parts = append(parts, fmt.Sprintf("%s -/%d", r.Name, r.Units))
+		}
+		return strings.Join(parts, ", ")
+	}
+
+	for _, r := range ag.Load.Resources {
+		text := fmt.Sprintf("%s %d/%d", r.Name, r.Used, r.Units)
+		if r.Held > 0 {
+			text += fmt.Sprintf(" (%d held)", r.Held)
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(parts, ", ")
 }
 
 // agentStatusText returns the agent's status. The text also says whether the agent has been asked

@@ -178,11 +178,28 @@ func (h *Handler) agentWarnings(principal access.Principal, schedule *model.Sche
 	text := scheduler.ExplainMissingHandler(h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec)
 	switch {
 	case text == "":
-		return h.selectorWarnings(viewsAgents, schedule)
+		return append(h.selectorWarnings(viewsAgents, schedule), h.resourceWarnings(viewsAgents, schedule)...)
 	case viewsAgents:
 		return []string{text}
 	}
 	return []string{"no connected agent handles the schedule's job type and queue"}
+}
+
+// resourceWarnings warns if no connected agent has the resources that the schedule's jobs need.
+func (h *Handler) resourceWarnings(viewsAgents bool, schedule *model.Schedule) []string {
+	isPreview := schedule.Rev == 0
+	if len(schedule.Template.Resources) == 0 || isPreview && !viewsAgents {
+		return nil
+	}
+
+	text := scheduler.ExplainExceededResources(h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec)
+	switch {
+	case text == "":
+		return nil
+	case viewsAgents:
+		return []string{text}
+	}
+	return []string{"no connected agent has enough resources for the schedule's jobs"}
 }
 
 // selectorWarnings warns if no connected agent matches the selector of the schedule's jobs.

@@ -50,9 +50,9 @@ type BulkRequestBudget struct {
 // jobs are pending, the scheduler uses about 100 bytes per pair.
 const MaxSelectorMatches = 500_000
 
-// selectorKey identifies a group of jobs that have the same queue, type and selector. The scheduler
-// keeps one set of matching agents for each such group.
-type selectorKey struct{ queue, jobType, selectorText string }
+// selectorKey identifies a group of jobs that have the same queue, type, selector and resources. The
+// scheduler keeps one set of matching agents for each such group.
+type selectorKey struct{ queue, jobType, selectorText, resources string }
 
 // NewExpansionBudget returns the budget that limits the expanded size of one bulk request. It also
 // stores a separate work budget in x.AdmissionWorkBudget. The work budget rejects further work once
@@ -76,8 +76,8 @@ func (e *BulkRequestBudget) ChargeJob(c *command.Submit, rejection error) error 
 // countSelectorMatches estimates how many agents a job's selector can match, and adds the estimate
 // to selectorMatchCount. The estimate considers only the selector's equality tests.
 func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
-	key := selectorKey{queue: spec.Queue, jobType: spec.Type, selectorText: spec.Requires}
-	if spec.Requires == "" || e.seenSelectors[key] {
+	key := selectorKey{queue: spec.Queue, jobType: spec.Type, selectorText: spec.Requires, resources: spec.Resources.Positive().String()}
+	if spec.Requires == "" && key.resources == "" || e.seenSelectors[key] {
 		return
 	}
 
@@ -145,7 +145,7 @@ func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
 		return err
 	case e.selectorMatchCount > MaxSelectorMatches:
 		limit := fmt.Sprintf("%d selector checks (agents times distinct selectors) for one request", MaxSelectorMatches)
-		return e.tooLargeError(limit, "use fewer distinct selectors")
+		return e.tooLargeError(limit, "use fewer distinct selectors and resources")
 	case e.usedBytes > e.maxBytes:
 		limit := fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20)
 		return e.tooLargeError(limit, "make the defaults smaller")

@@ -1,3 +1,0 @@
-package cli
-
-func init() { optionCases["resources"] = optionCase{`{"gpu":2}`, "resources", `"gpu":2`} }
