@@ -23,6 +23,7 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 	}
 
 	j := withoutLastAttempt(old)
+	a.logs.PruneOutput(j) // the next attempt reuses the number of this one
 	refusal := a.refusalOf(c, old)
 	event, detail := job.JobChanged, fact.TookTaskOptions.Text(old.Agent)
 	switch {

@@ -137,6 +137,14 @@ func TestOutputStopsForTheWholeJob(t *testing.T) {
 	j.want("0 10", "")
 }
 
+func TestHandBackDropsTheOutputOfItsAttempt(t *testing.T) {
+	t.Parallel()
+	j := startOutputJob(t)
+	j.send(0, 3, 10)
+	j.MustApply(&command.HandBack{Job: j.id, Fence: j.Job(j.id).Fence, Refusal: job.Failure{Kind: command.InvalidOptionError}})
+	j.want("")
+}
+
 func TestVerificationFindsMissingOutput(t *testing.T) {
 	t.Parallel()
 	for _, damage := range []string{"DELETE FROM log_chunks", "DELETE FROM log_chunks; DELETE FROM log_heads"} {
