@@ -78,11 +78,12 @@ class OutputCounter {
 
 	/** Drops the events from a position on, and returns the number that remain. Older nodes omit the attempt. */
 	truncate({ attempt = this.#events.at(-1)?.attempt ?? 0, offset = 0 }: { attempt?: number; offset?: number }): number {
-		const lastKept = this.#events.findLastIndex(
-			(event) =>
-				event.attempt < attempt || (event.attempt === attempt && (event.start < offset || event.end <= offset)),
-		);
-		this.#events.length = lastKept + 1;
+		for (let last; (last = this.#events.at(-1)); this.#events.pop()) {
+			const isKept = last.attempt === attempt ? last.start < offset || last.end <= offset : last.attempt < attempt;
+			if (isKept) {
+				break;
+			}
+		}
 		return this.#events.length;
 	}
 }
