@@ -60,10 +60,10 @@ workflow, specify --type or --workflow.`,
 }
 
 // replacedScheduleFields returns the paths of the fields that the user set with --input, --payload,
-// --meta or --unique. The new values of these fields must replace the old ones. An ordinary merge
-// patch would merge the old and new values.
+// --meta, --resource or --unique. The new values of these fields must replace the old ones. An ordinary
+// merge patch would merge the old and new values.
 func replacedScheduleFields(cmd *cobra.Command) (paths []string) {
-	for _, flag := range []string{"input", "payload", "meta", "unique"} {
+	for _, flag := range []string{"input", "payload", "meta", "resource", "unique"} {
 		if cmd.Flags().Changed(flag) {
 			paths = append(paths, scheduleFieldPathsByFlag()[flag])
 		}

@@ -76,6 +76,16 @@ func TestPatchScheduleReplacesListedFields(t *testing.T) {
 	})
 }
 
+func TestPatchScheduleReplacesResources(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"t","resources":{"gpu":2,"memory_gb":64}}}`).wantStatus(201)
+		a.patch("/v1/schedules/s?replace=template.resources", `{"template":{"resources":{"gpu":1}}}`).wantStatus(200)
+		if got := a.storedSchedule("s").Template.Resources.String(); got != "gpu=1" {
+			t.Errorf("got the resources %s, want gpu=1", got)
+		}
+	})
+}
+
 func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)

@@ -17,7 +17,7 @@ import (
 
 // replaceableFields lists the fields of a definition whose values can be objects.
 func replaceableFields() []string {
-	return []string{"input", "catch_up", "template.payload", "template.metadata", "template.retry", "template.unique"}
+	return []string{"input", "catch_up", "template.payload", "template.metadata", "template.resources", "template.retry", "template.unique"}
 }
 
 func replaceParam() rest.Param {
