@@ -63,6 +63,9 @@ func (dg *dispatchGates) pausedLimit(c *dispatchConstraints) (limit *model.Limit
 	for _, claim := range c.rateClaims {
 		limit = cmp.Or(limit, dg.pausedKeys.PausingLimitForKey(claim.key))
 	}
+	for _, key := range c.paidRateKeys {
+		limit = cmp.Or(limit, dg.pausedKeys.PausingLimitForKey(key))
+	}
 	return limit
 }
 

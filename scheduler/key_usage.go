@@ -141,11 +141,14 @@ func (dg *dispatchGates) countPausedJobs(find func(model.Key) *api.KeyUsage) {
 func (dg *dispatchGates) pausedKeysOf(g *readyGroup) map[model.Key]bool {
 	keys := map[model.Key]bool{}
 	var counted model.Key
-	add := func(key model.Key, blocker *dispatchBlocker) {
+	addIfPaused := func(key model.Key) {
 		if limit := dg.pausedKeys.PausingLimitForKey(key); limit != nil {
 			keys[key] = true
 			keys[limit.ID()] = true
 		}
+	}
+	add := func(key model.Key, blocker *dispatchBlocker) {
+		addIfPaused(key)
 		if g.blockedBy == blocker {
 			counted = key
 		}
@@ -156,6 +159,9 @@ func (dg *dispatchGates) pausedKeysOf(g *readyGroup) map[model.Key]bool {
 	}
 	for _, claim := range g.constraints.rateClaims {
 		add(claim.key, &claim.dispatchBlocker)
+	}
+	for _, key := range g.constraints.paidRateKeys {
+		addIfPaused(key)
 	}
 	delete(keys, counted)
 	return keys

@@ -49,8 +49,10 @@ func (li *limiters) addQueueClaims(s *dispatchConstraints) {
 		unitsPerJob: 1,
 		whenFull:    job.QueueWhenFull,
 	})
-	limiter := li.retainRateLimiter(key)
-	s.rateClaims = append(s.rateClaims, rateClaim{rateLimiter: limiter, unitsPerJob: 1, whenFull: job.QueueWhenFull})
+	if !s.ratesPaid {
+		limiter := li.retainRateLimiter(key)
+		s.rateClaims = append(s.rateClaims, rateClaim{rateLimiter: limiter, unitsPerJob: 1, whenFull: job.QueueWhenFull})
+	}
 }
 
 // countIfUnclaimed adds n to the unclaimed dispatches of the charge's queue, unless it claims the queue's limit.

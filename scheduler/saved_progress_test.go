@@ -73,11 +73,12 @@ func TestHalfFinishedJobWakesAtFullLimit(t *testing.T) {
 	}
 }
 
-func TestWakingCountsTowardRateLimit(t *testing.T) {
+func TestWakingCountsTowardRateLimitAtVersion2(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []job.WhenFull{job.QueueWhenFull, job.DropWhenFull} {
 		t.Run(policy.String(), func(t *testing.T) {
-			runWithHarness(t, Config{}, func(h *harness) {
+			runAtVersion1(t, func(h *harness) {
+				h.mustApply(&command.Migrate{ToVersion: 2})
 				a := h.connectAgent("a", 10)
 				a.sendHeartbeat()
 				id := h.submitJob(model.Spec{Rate: []job.Rate{{Key: "k", N: 1, Per: 5 * job.Second, WhenFull: policy}}})

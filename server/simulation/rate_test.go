@@ -247,7 +247,10 @@ func (e *rateEpisode) startRateAgent(index, slots int) {
 }
 
 func (e *rateEpisode) handle(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
-	var payload struct{ Units float64 }
+	var payload struct {
+		Units float64
+		Do    string
+	}
 	_ = json.Unmarshal(j.Payload, &payload) // a job without a payload has no rate limit
 	m := &e.model
 	m.update(func() {
@@ -256,6 +259,8 @@ func (e *rateEpisode) handle(ctx context.Context, j *agent.Job[job.JSON]) (any, 
 		}
 		if _, again := e.startedJobs.LoadOrStore(j.ID, true); !again {
 			m.waitingJobs--
+		} else if payload.Do == "sleep" {
+			return // continuing after a sleep is not a start
 		}
 		if *flagTraceOps {
 			fmt.Printf("%s job %d starts with %v units\n", time.Now().UTC().Format("15:04:05.000"), j.ID, payload.Units)

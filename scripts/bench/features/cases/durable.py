@@ -35,6 +35,17 @@ def signals(b: Bench, n: int) -> None:
         b.api.await_jobs(n)
 
 
+@case("http/resume-under-rate-limit", 20)
+def resume_under_rate_limit(b: Bench, n: int) -> None:
+    """Each job has used up its key's rate, and continues after a signal without waiting for it."""
+    b.sdk_agent("python")
+    with b.timed():
+        ids = b.api.submit(b.job("bench.signal", rate=[{"key": f"c{i}", "n": 1, "per": "1h"}]) for i in range(n))
+        b.api.await_jobs(n, "scheduled")
+        concurrently(lambda job: b.api.post(f"/jobs/{job}/signals/approved", True), ids)
+        b.api.await_jobs(n)
+
+
 @case("http/watch-children", 200)
 def watch_children(b: Bench, n: int) -> None:
     b.sdk_agent("python")
