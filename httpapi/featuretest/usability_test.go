@@ -168,7 +168,7 @@ func TestDeepObjectQueryParameters(t *testing.T) {
 // schemaKeywords lists the standard JSON Schema and OpenAPI keywords that the document may use.
 var schemaKeywords = []string{
 	"$ref", "type", "format", "description", "properties", "required", "additionalProperties", "items", "enum", "oneOf", "default", "example", "examples",
-	"minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems", "pattern", "contentEncoding", "readOnly",
+	"minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems", "maxProperties", "pattern", "contentEncoding", "readOnly",
 }
 
 // TestOpenAPIWorksWithCodeGenerators checks that the OpenAPI document meets the requirements of
