@@ -17,6 +17,8 @@ from typing import Any, Protocol
 
 import orrery
 
+import simulated_gpu
+
 
 class Model(Protocol):
     def generate(self, prompt: str, max_tokens: int) -> Iterator[str]:
@@ -32,7 +34,7 @@ class ParrotModel:
 
     def generate(self, prompt: str, max_tokens: int) -> Iterator[str]:
         for token in re.findall(r"\s*\S+", prompt)[:max_tokens]:
-            time.sleep(0.05)
+            simulated_gpu.compute("model", seconds=0.05)
             yield token
 
 

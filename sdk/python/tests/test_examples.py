@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import signal
 import subprocess
 import sys
 import time
 import unittest
+from collections import defaultdict
+from itertools import pairwise
+from pathlib import Path
 from typing import Any
 
 import orrery
@@ -77,12 +81,29 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(agent["load"]["gauges"], {"gpu_utilization": 60, "gpu_memory": 50})
 
 
-class InferenceDemoTest(unittest.TestCase):
-    def test_streams_from_the_least_utilized_agent(self) -> None:
-        demo = [sys.executable, str(ROOT / "examples" / "python-gpu" / "demo.py")]
-        env = {**os.environ, "ORRERY_BINARY": binary(), "PYTHONPATH": os.pathsep.join(sys.path)}
-        output = subprocess.check_output(demo, env=env, text=True)
-        self.assertEqual(output, "gpu-2: Why is the sky blue?\n")
+def test_gpu_demo_resumes_training_and_shares_no_device(tmp_path: Path) -> None:
+    usage = tmp_path / "usage"
+    env = {"ORRERY_BINARY": binary(), "PYTHONPATH": os.pathsep.join(sys.path), "GPU_USAGE_LOG": str(usage)}
+    demo = [sys.executable, str(ROOT / "examples" / "python-gpu" / "demo.py")]
+    response, killed, *jobs = subprocess.check_output(demo, env={**os.environ, **env}, text=True).splitlines()
+
+    assert response == "gpu-2: Why is the sky blue?"
+    assert killed.endswith("which was running job 1")
+    assert jobs[0].startswith("job 1: trained with gpu=4, resumed after epoch ")
+    assert [job.partition("gpu=")[2][0] for job in jobs] == ["4", "1", "2", "1", "4", "2"]
+
+    spans: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+    widths = {}
+    for use in map(json.loads, usage.read_text().splitlines()):
+        widths[use["owner"].partition(",")[0]] = len(set(use["devices"]))
+        for device in use["devices"]:
+            spans[device][use["owner"]] += [use["start"], use["end"]]
+    assert widths == {"model": 1, "job 1": 4, "job 2": 1, "job 3": 2, "job 4": 1, "job 5": 4, "job 6": 2}
+    assert [device for device in spans if "model" in spans[device]] == ["gpu-2/4"]
+    assert any(len(owners) > 1 for owners in spans.values()), "no device was reused"
+    for device, owners in spans.items():
+        for earlier, later in pairwise(sorted(owners.values())):
+            assert max(earlier) <= min(later), f"{device} was shared: {list(owners)}"
 
 
 @pytest.mark.parametrize("example", ["media-pipeline", "saga"])
