@@ -52,4 +52,5 @@ bench: build
 	scripts/bench/recovery.py ./orrery
 	scripts/chaos.sh --failover 20 --program ./orrery
 	ORRERY_BINARY="$(CURDIR)/orrery" scripts/languages.sh --bench
+	scripts/bench/resources/resources.sh ./orrery
 	scripts/bench/peers/peers.sh
