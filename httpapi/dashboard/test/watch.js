@@ -267,16 +267,15 @@ async function text_is_never_lost_silently_or_repeated(t) {
     await api("GET", `/v1/jobs/${id}?consistency=linearizable`);
     return page.grown().finally(node.restart);
   };
-  // The agent's node buffers the output, so only that node's failure may leave a gap.
-  for (const text of await failOver(pageNode)) assert.match(text, /^[\d ]+$/);
-  await failOver(agentNode);
+  // The agent resends its recent output, so not even the failure of its own node leaves a gap.
+  for (const node of [pageNode, agentNode]) for (const text of await failOver(node)) assert.match(text, /^[\d ]+$/);
 
   exit(1);
   await until(async () => (await api("GET", "/v1/jobs/" + id)).failures);
   await page.grown();
   exit(0);
   for (const text of await page.closed()) {
-    assert.match(text, /^0 [\d ?.]+\|0 [\d ]+\.\|completed\|closed$/);
+    assert.match(text, /^0 [\d .]+\|0 [\d ]+\.\|completed\|closed$/);
     text.split("|").forEach(assertConsecutive);
   }
 }

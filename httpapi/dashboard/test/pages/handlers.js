@@ -117,6 +117,31 @@ export async function steps_a_signal_and_output(t) {
   assert.deepEqual((await api("GET", `/v1/jobs/${id}`)).result, { by: "ann" });
 }
 
+/** @param {Tools} t */
+export async function a_finished_job_shows_its_output_as_text(t) {
+  const { page, api, visit } = t;
+  const markup = "<img src=x onerror=alert(1)>";
+  const leave = await connectAgent(t, "export", ({ dispatch }, reply) => {
+    if (dispatch.checkpoint) {
+      reply("chunk", { data: markup });
+      reply("result", { outcome: "completed", output_size: markup.length + 3 });
+    } else {
+      reply("chunk", { data: { row: 1 } });
+      reply("checkpoint", { seq: 1, data: btoa("1"), output_size: 10 });
+      reply("chunk", { data: "draft", offset: 10 });
+      reply("result", { outcome: "failed", error: { message: "reset" }, output_size: 18 });
+    }
+  });
+  const { id } = await api("POST", "/v1/jobs?wait=50s", { type: "export", retry: { initial: "10ms" } });
+  leave();
+
+  await visit(`jobs/${id}`);
+  const output = page.locator('pre[aria-label="Output"]');
+  await output.getByText(markup).waitFor();
+  assert.equal(await output.textContent(), `{"row":1}\n"${markup}"\n`);
+  assert.equal(await output.locator("img").count(), 0);
+}
+
 /**
  * Handles jobs of type "saga". The first shipment fails and is refunded. A later one waits in a race.
  * @param {Tools} t

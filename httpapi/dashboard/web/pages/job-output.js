@@ -1,5 +1,4 @@
-// Shows the output that a job's handler streams while it is running. The output is either JSON or
-// raw bytes.
+// Shows the stored and live output of a job. The output is either JSON or raw bytes.
 
 import { html } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
@@ -11,10 +10,11 @@ import { formatBytes } from "../lib/format.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
-const maxLines = 500;
+const maxLines = 2000;
 
-/** @param {import("./job-stream.js").Part} part */
+/** @param {import("./job-stream.js").Chunk} part */
 function chunkText(part) {
+  if (part.missing) return "[…]\n";
   if (!part.data_bytes) return JSON.stringify(part.data) + "\n";
   const raw = atob(part.data_bytes);
   return new TextDecoder().decode(Uint8Array.from(raw, (c) => c.charCodeAt(0)));
@@ -26,9 +26,10 @@ function chunkText(part) {
  * @param {Api<"Job">} props.job
  */
 export function Output({ feed, job }) {
-  const { output, missing } = feed;
-  if (!output.length && !missing) return null;
-  const lines = output.map(chunkText).join("").split("\n");
+  const { output, isTruncated } = feed;
+  if (!output.length) return null;
+  const missing = output.reduce((bytes, chunk) => bytes + (chunk.missing ? chunk.size : 0), 0);
+  const lines = output.map(chunkText).join("").replace(/\n$/, "").split("\n");
   const raw = {
     label: "Output",
     cli: ["job", "watch", job.id, "--raw"],
@@ -46,7 +47,7 @@ export function Output({ feed, job }) {
     </button>`}
   >
     ${missing > 0 && html`<p class="gap">${formatBytes(missing)} of output is no longer available</p>`}
-    ${lines.length > maxLines && html`<p class="gap">Only the last ${maxLines} lines are shown</p>`}
+    ${(isTruncated || lines.length > maxLines) && html`<p class="gap">Only the end of the output is shown</p>`}
     <pre class="log wrap" tabindex="0" aria-label="Output">${lines.slice(-maxLines).flatMap((l) => [renderAnsi(l), "\n"])}</pre>
   </>`;
 }

@@ -20,11 +20,13 @@ import { toastError } from "../lib/toast.js";
  * @property {number} [missing]
  * @property {number} [discard]
  *
+ * @typedef {Part & {size: number}} Chunk  JSON, base64-encoded bytes or a gap, with its size in the output.
+ *
  * @typedef {object} JobStream
  * @property {Line[][]} groups  The log lines, in groups that never change once they are full.
- * @property {Part[]} output  The most recent output chunks, each holding JSON or base64-encoded bytes.
- * @property {number} offset  The position in the output of the current attempt, in bytes.
- * @property {number} missing  The number of output bytes that are no longer available.
+ * @property {Chunk[]} output  The most recent chunks of the output.
+ * @property {boolean} isTruncated  Whether earlier chunks were dropped to save memory.
+ * @property {{attempt: number, offset: number}} position  The stream's position in the output.
  * @property {boolean} loading
  * @property {Error | undefined} error
  */
@@ -33,16 +35,24 @@ import { toastError } from "../lib/toast.js";
  * Limits on the buffered log and output:
  *   - groupSize is the number of log lines in each group.
  *   - maxGroups is the number of groups to keep.
- *   - maxOutputChunks is the number of output chunks to keep.
+ *   - maxOutputChunks and maxOutputBytes limit the output to keep.
  *   - initialLines is the number of log lines to load at first.
  */
 const groupSize = 100;
 const maxGroups = 100;
-const maxOutputChunks = 500;
+const maxOutputChunks = 2000;
+const maxOutputBytes = 2 << 20;
 const initialLines = 2000;
 
 /** @type {JobStream} */
-const emptyStream = { groups: [], output: [], offset: 0, missing: 0, loading: true, error: undefined };
+const emptyStream = {
+  groups: [],
+  output: [],
+  isTruncated: false,
+  position: { attempt: 0, offset: 0 },
+  loading: true,
+  error: undefined,
+};
 
 /**
  * @param {Line[][]} groups
@@ -60,8 +70,26 @@ function appendLines(groups, lines) {
   return next.slice(-maxGroups);
 }
 
-/** A part's ID has the form "attempt.logSeq.outputOffset". */
-const offsetAfter = (/** @type {Part} */ part) => Number.parseInt(part.id?.split(".")[2] ?? "0", 10);
+/**
+ * Removes the last bytes of the output, which a retry has replaced.
+ * @param {Chunk[]} output
+ * @param {number} bytes
+ */
+function discard(output, bytes) {
+  for (let last; bytes > 0 && (last = output.pop()); bytes -= last.size) {
+    if (last.missing && last.size > bytes) output.push({ ...last, size: last.size - bytes });
+  }
+}
+
+/**
+ * Returns the latest chunks that fit within the limits.
+ * @param {Chunk[]} output
+ */
+function latestChunks(output) {
+  let bytes = 0;
+  const lastExcess = output.findLastIndex((chunk) => (bytes += chunk.missing ? 0 : chunk.size) > maxOutputBytes);
+  return output.slice(lastExcess + 1).slice(-maxOutputChunks);
+}
 
 /**
  * @param {JobStream} state
@@ -70,32 +98,44 @@ const offsetAfter = (/** @type {Part} */ part) => Number.parseInt(part.id?.split
  */
 export function applyStreamParts(state, parts) {
   const lines = parts.flatMap((p) => (p.line ? { ...p.line, attempt: p.attempt } : []));
-  let output = [...state.output];
-  let { offset } = state;
+  const output = [...state.output];
+  let { position } = state;
   for (const p of parts) {
-    const kept = offset - (p.discard ?? 0);
-    if (p.discard) output = output.filter((chunk) => chunk.attempt !== p.attempt || offsetAfter(chunk) <= kept);
-    if (p.data !== undefined || p.data_bytes) output.push(p);
-    if (p.id) offset = offsetAfter(p);
+    // A part's ID begins with "attempt.logSeq.outputOffset".
+    const [attempt = position.attempt, , offset = position.offset] = p.id?.split(".").map((n) => parseInt(n)) ?? [];
+    const size = p.missing ?? offset - (attempt === position.attempt ? position.offset : 0);
+    position = { attempt, offset };
+    if (p.discard) discard(output, p.discard);
+    if (p.data !== undefined || p.data_bytes || p.missing) output.push({ ...p, size });
   }
+
+  const latest = latestChunks(output);
   return {
     groups: lines.length ? appendLines(state.groups, lines) : state.groups,
-    output: output.slice(-maxOutputChunks),
-    offset,
-    missing: parts.reduce((n, p) => n + (p.missing ?? 0), state.missing),
+    output: latest,
+    isTruncated: state.isTruncated || latest.length < output.length,
+    position,
     loading: false,
     error: undefined,
   };
 }
 
 /**
+ * Reports whether a finished job may have output. A lost attempt has not reported the size of its output.
+ * @param {Api<"Job">} job
+ */
+const mayHaveOutput = (job) =>
+  !job.trimmed && job.attempts?.some((a) => a.output_size || a.output_kept || a.outcome === "lost");
+
+/**
  * Loads the log of one attempt, or follows a job's log and output live.
  * @param {Api<"Job">} job
  * @param {number} attempt  The attempt to load, or 0 to follow the latest attempt and any later ones.
+ * @param {{withOutput?: boolean}} [options]  withOutput also loads the output if the log needs no stream.
  * @returns {JobStream & {earlier: (() => void) | null}}  earlier loads the lines before the first loaded line. It is
  *   null if there are none.
  */
-export function useJobStream(job, attempt) {
+export function useJobStream(job, attempt, { withOutput = false } = {}) {
   const { id, finished_at: finished } = job;
   const [state, set] = useState(emptyStream);
   // Retrying a finished job gives it a new log, so the stream must restart. life.current.n counts
@@ -112,15 +152,18 @@ export function useJobStream(job, attempt) {
       const log = await readTail(id, { attempt: attempt || null });
       if (end.signal.aborted) return;
       set((s) => ({ ...s, loading: false, groups: appendLines([], log.lines) }));
-      if (attempt || finished) return;
+      const followsLog = !attempt && !finished;
+      const needsOutput = withOutput && (!finished || mayHaveOutput(job));
+      if (!followsLog && !needsOutput) return;
       const last = log.lines.at(-1);
       const seq = last?.attempt === log.attempt ? last.seq : 0;
       const latest = log.attempt ? `${log.attempt}.${seq}.0` : "";
 
-      // The output of completed steps can begin in an earlier attempt, whose lines are already loaded.
-      const first = job.attempts?.find((a) => a.output_kept && a.number < log.attempt);
-      const from = first ? `${first.number}.0.0` : latest;
-      const isNew = (/** @type {Part} */ p) => !p.line || (p.attempt - log.attempt || p.line.seq - seq) > 0;
+      // By default, the stream starts where the output begins. That can be an earlier attempt, whose lines are loaded.
+      const hasEarlierOutput = job.attempts?.some((a) => a.output_kept && a.number < log.attempt);
+      const from = attempt || hasEarlierOutput ? "" : latest;
+      const isNew = (/** @type {Part} */ p) =>
+        !p.line || (followsLog && (p.attempt - log.attempt || p.line.seq - seq) > 0);
       await followNdjson(
         path("/v1/jobs/{id}/stream", id),
         { drop_if_slow: true },

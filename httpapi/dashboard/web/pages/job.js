@@ -47,7 +47,7 @@ export default function Job({ params }) {
 /** @param {{job: Api<"Job">}} props */
 function JobPage({ job }) {
   const [attempt, setAttempt] = useState(0);
-  const feed = useJobStream(job, attempt);
+  const feed = useJobStream(job, attempt, { withOutput: true });
   const isStopping = job.cancel_requested || job.held_until || isCleaningUp(job);
   const why = useResource(job.state === "completed" ? null : path("/v1/jobs/{id}/explain", job.id), {
     watch: [`job:${job.id}`],
