@@ -57,6 +57,22 @@ async function runAgent(): Promise<void> {
 		for (let i = 0; i < job.payload.n; i++) await job.send(job.payload.text);
 		return job.payload.n;
 	});
+	agent.handle(repeated("bench.export"), async (job) => {
+		for (let row = Number(job.lastCheckpoint?.toString() ?? 0) + 1; row <= job.payload.n; row++) {
+			await job.send(job.payload.text);
+			await job.checkpoint(String(row));
+			if (row === Math.floor(job.payload.n / 2)) throw new Error("the connection was reset");
+		}
+		return job.payload.n;
+	});
+	agent.handle(repeated("bench.chat"), async (job) => {
+		for (let i = 0; i < job.payload.n; i++) {
+			await job.send(job.payload.text);
+			await job.step(`step ${i}`, () => job.payload.text);
+		}
+		await job.waitFor("approval", "approved");
+		return job.payload.n;
+	});
 	agent.handle(repeated("bench.logs"), (job) => {
 		for (let i = 0; i < job.payload.n; i++) job.log(job.payload.text);
 		return job.payload.n;

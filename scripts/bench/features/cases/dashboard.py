@@ -64,6 +64,7 @@ def add_job_case(name: str, size: int, handler: str, text: Callable[[int], str])
 
 add_job_case("job-with-steps", 100, "steps", lambda n: f"step {n - 1}")
 add_job_case("job-with-children", 300, "children", lambda n: "all")
+add_job_case("job-with-output", 1000, "stream", lambda n: "Output")
 add_job_case("job-with-log", 1000, "logs", lambda n: "Log")
 
 

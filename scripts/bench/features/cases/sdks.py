@@ -110,6 +110,37 @@ def stream(sdk: str, b: Bench, n: int) -> None:
         expect(b.drive(sdk, "watch", job=submit_repeated(b, "stream", n)), n)
 
 
+@sdk_case("stored-output", 1000, "go python node")
+def stored_output(sdk: str, b: Bench, n: int) -> None:
+    b.sdk_agent(sdk)
+    job = b.api.wait(f"/jobs/{submit_repeated(b, 'stream', n)}")
+    time_operation(b, sdk, "watch", n, job=job["id"])
+
+
+@sdk_case("checkpointed-output", 50, "go python node")
+def checkpointed_output(sdk: str, b: Bench, n: int) -> None:
+    """The handler saves a checkpoint after each row, and its first attempt fails halfway."""
+    b.sdk_agent(sdk)
+    b.drive(sdk, "start")
+    with b.timed():
+        [job] = b.api.submit([b.job("bench.export", payload={"text": b.text(), "n": n}, retry={"initial": "1ms"})])
+        b.api.wait(f"/jobs/{job}")
+    expect(b.drive(sdk, "watch", job=job), n)
+
+
+@sdk_case("replayed-output", 50, "go python node")
+def replayed_output(sdk: str, b: Bench, n: int) -> None:
+    """The handler sends a value before each step, and is replayed after an approval."""
+    b.sdk_agent(sdk)
+    b.drive(sdk, "start")
+    with b.timed():
+        job = submit_repeated(b, "chat", n)
+        b.api.await_jobs(1, "scheduled")
+        b.api.post(f"/jobs/{job}/signals/approved", True)
+        b.api.wait(f"/jobs/{job}")
+    expect(b.drive(sdk, "watch", job=job), n)
+
+
 @sdk_case("schedules", 30, "python node dotnet")
 def schedules(sdk: str, b: Bench, n: int) -> None:
     time_operation(b, sdk, "schedules", n, payloads=payloads(b, n))

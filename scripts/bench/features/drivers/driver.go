@@ -12,6 +12,7 @@ import (
 	"log"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -85,9 +86,39 @@ func newAgent() *agent.Agent {
 		_, err := agent.Step(ctx, fmt.Sprint("step ", i), func(context.Context) (string, error) { return j.Args.Text, nil })
 		return err
 	})
+	agent.Handle(a, "bench.export", export)
+	agent.Handle(a, "bench.chat", chat)
 	agent.Handle(a, "bench.saga", sagaEndingWith(nil))
 	agent.Handle(a, "bench.rollback", sagaEndingWith(errors.New("out of stock")))
 	return a
+}
+
+// export saves a checkpoint after each row, and fails halfway.
+func export(ctx context.Context, j *agent.Job[payload]) (int, error) {
+	done, _ := strconv.Atoi(string(j.LastCheckpoint)) // the first attempt has none
+	for row := done + 1; row <= j.Args.N; row++ {
+		if err := errors.Join(j.Send(j.Args.Text), j.Checkpoint(ctx, []byte(strconv.Itoa(row)))); err != nil {
+			return 0, err
+		}
+		if row == j.Args.N/2 {
+			return 0, errors.New("the connection was reset")
+		}
+	}
+	return j.Args.N, nil
+}
+
+// chat sends a value before each step, and then waits for an approval.
+func chat(ctx context.Context, j *agent.Job[payload]) (int, error) {
+	for i := range j.Args.N {
+		if err := j.Send(j.Args.Text); err != nil {
+			return 0, err
+		}
+		if _, err := agent.Step(ctx, fmt.Sprint("step ", i), func(context.Context) (string, error) { return j.Args.Text, nil }); err != nil {
+			return 0, err
+		}
+	}
+	_, err := agent.WaitFor(ctx, "approval", "approved")
+	return j.Args.N, err
 }
 
 // sagaEndingWith returns a handler whose block runs compensated steps, and then returns outcome.

@@ -65,6 +65,27 @@ def stream(text: str, n: int) -> int:
     return n
 
 
+@app.task(name="bench.export")
+def export(text: str, n: int) -> int:
+    job = export.current_job()
+    for row in range(int(job.last_checkpoint or b"0") + 1, n + 1):
+        job.send(text)
+        job.checkpoint(str(row).encode())
+        if row == n // 2:
+            raise ConnectionResetError
+    return n
+
+
+@app.task(name="bench.chat")
+def chat(text: str, n: int) -> int:
+    job = chat.current_job()
+    for i in range(n):
+        job.send(text)
+        job.step(f"step {i}", lambda: text)
+    job.wait_for("approval", "approved")
+    return n
+
+
 @app.task(name="bench.logs")
 def logs(text: str, n: int) -> int:
     job = logs.current_job()
