@@ -23,8 +23,8 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs", jsonObject{"type": "work", "idempotency_key": "trimmed"})
 		g.sleep(6 * time.Minute)
 	}},
-	{1, func(g *opBuilder) { // checkpoints, logs, progress, steps and signals from handlers
-		for _, do := range []string{"checkpoint", "log", "progress", "step", "signal"} {
+	{1, func(g *opBuilder) { // checkpoints, logs, progress, output, steps and signals from handlers
+		for _, do := range []string{"checkpoint", "log", "progress", "stream", "converse", "step", "signal"} {
 			g.post("/v1/jobs", jsonObject{"type": "work", "payload": jsonObject{"do": do, "ms": 2500, "size": 1}})
 		}
 		g.sleep(4 * time.Second)
