@@ -21,7 +21,7 @@ import (
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
-// outputProgram is a random handler. It runs some steps, with suspensions between them, and then exports rows with a
+// outputProgram is a random handler. It runs some steps, with questions and suspensions between them, and then exports rows with a
 // checkpoint after each. It can fail anywhere. Each value that it sends is unique.
 type outputProgram struct {
 	sleepsAfter []bool // one for each step
@@ -86,9 +86,33 @@ func (p *outputProgram) produce(j *agent.Job[int], part int) error {
 	return p.mayFail()
 }
 
+// questionAfter returns the value that the handler sends between a step and the next one, or "" after the last step.
+func (p *outputProgram) questionAfter(step int) string {
+	if step >= len(p.sleepsAfter)-1 {
+		return ""
+	}
+	return strconv.Itoa(-1 - step)
+}
+
+// wantedOutput returns the values that a reader must have once the job has finished.
+func (p *outputProgram) wantedOutput() (values []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for part := range p.final {
+		values = append(values, p.final[part]...)
+		if question := p.questionAfter(part); question != "" {
+			values = append(values, question)
+		}
+	}
+	return values
+}
+
 func (p *outputProgram) run(ctx context.Context, j *agent.Job[int]) error {
 	for i, sleeps := range p.sleepsAfter {
 		_, err := agent.Step(ctx, "step "+strconv.Itoa(i), func(context.Context) (any, error) { return nil, p.produce(j, i) })
+		if question := p.questionAfter(i); err == nil && question != "" {
+			err = j.Send(job.JSON(question)) // outside any step, so every replay reaches it
+		}
 		if err == nil && sleeps {
 			err = agent.Sleep(ctx, "sleep "+strconv.Itoa(i), 90*time.Second)
 		}
@@ -265,9 +289,7 @@ func compareReaders(t *testing.T, sim *simtest.Cluster, rng *rand.Rand, p *outpu
 		latePage := newPage()
 		latePage.read(t, anyNode())
 
-		p.mu.Lock()
-		want := slices.Concat(p.final...)
-		p.mu.Unlock()
+		want := p.wantedOutput()
 		for reader, got := range map[string][]string{
 			"live stream": strings.Fields(string(liveStream.output)),
 			"late stream": strings.Fields(string(lateStream.output)),

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -71,6 +73,47 @@ func TestReloadDuringApprovalShowsTheConversation(t *testing.T) {
 			equal(t, p.lines.Text(), `data: {"state":"scheduled","attempt":1,"suspended":true,"signal":"approval"}`)
 		}
 	})
+}
+
+func TestOutputSurvivesTheAgentsNode(t *testing.T) {
+	t.Parallel()
+	for name, remaining := range map[string]int{"running attempt": 1500, "attempt that ends while disconnected": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+				const beforeCrash = 600
+				nodes, reached, crashed := sim.Start(3), make(chan struct{}), make(chan struct{})
+				sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+					agent.Handle(a, "tokens", func(_ context.Context, j *agent.Job[job.JSON]) (_ any, err error) {
+						for i := 0; i < beforeCrash+remaining && err == nil; i++ {
+							if i == beforeCrash {
+								close(reached)
+								<-crashed
+							}
+							time.Sleep(20 * time.Millisecond)
+							err = j.Send(i)
+						}
+						return nil, err
+					})
+				})
+				id := succeeds(sim.Client().Submit(t.Context(), api.Submission{Type: "tokens", MaxAttempts: 1}))(t).ID
+				<-reached
+				name := succeeds(sim.Client().Jobs.Get(t.Context(), id))(t).Attempts[0].Node
+				victim := nodes[slices.IndexFunc(nodes, func(n *simtest.Node) bool { return n.ID() == name })]
+				victim.Crash()
+				close(crashed)
+
+				var want []string
+				for i := range beforeCrash + remaining {
+					want = append(want, strconv.Itoa(i))
+				}
+				time.Sleep(time.Minute + pastOutputBuffer)
+				for _, n := range sim.Running() {
+					equal(t, readOutput(t, n.Client, id), strings.Join(want, " "))
+				}
+			})
+		})
+	}
 }
 
 func TestStoredOutputEndsAtRawBytes(t *testing.T) {
