@@ -32,6 +32,8 @@ type attempt struct {
 	dispatchAck   wire.Ack
 	// clusterEpoch is the value of sendQueue.clusterEpoch when the attempt was created.
 	clusterEpoch uint64
+	// neededUnits holds the number of units of each resource that the attempt needs.
+	neededUnits map[string]int
 
 	// The following fields are guarded by executor.mu.
 	phase attemptPhase
@@ -86,6 +88,7 @@ func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 		sendQueue:     e.sendQueue,
 		leaseDuration: durationFromMillis(d.LeaseMillis),
 		dispatchAck:   wire.Ack{Job: d.Job, Fence: d.Fence},
+		neededUnits:   d.Resources,
 	}
 	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
 	at.steps.at = at

@@ -61,6 +61,8 @@ func (cr *callRegistry) startCall(request *wire.Call) {
 		return
 	}
 
+	cr.executor.warnAboutResourcesInCall(request.Type)
+
 	ctx, cancel := context.WithCancelCause(cr.executor.baseCtx)
 	call.cancel = cancel
 	stop := func() {}
@@ -307,6 +309,16 @@ func warnUnusedInCall(ctx context.Context, option string) {
 	}
 	if _, isLogged := w.executor.optionsUnusedInCalls.LoadOrStore(option, true); !isLogged {
 		w.warn("an option applies only to jobs, and is ignored in a call", "option", option)
+	}
+}
+
+// warnAboutResourcesInCall logs, once for each type, that a task with resources was called.
+func (e *executor) warnAboutResourcesInCall(jobType string) {
+	if job.LookupType(e.declared, jobType).Mask&wire.OptionBits["resources"] == 0 {
+		return
+	}
+	if _, isLogged := e.optionsUnusedInCalls.LoadOrStore("resources of "+jobType, true); !isLogged {
+		e.log.Warn("a task declares resources, but a call receives none; enqueue it instead", "type", jobType)
 	}
 }
 

@@ -99,6 +99,8 @@ type Config struct {
 	// Slots is the maximum number of jobs that run concurrently. It defaults to
 	// runtime.GOMAXPROCS(0).
 	Slots int
+	// Resources are what jobs can ask for in addition to a slot, such as GPUs. An agent can have up to 16.
+	Resources []Resource
 	// Version is your program's version, for display. It is limited to 100 bytes.
 	Version string
 	// Versions maps job types to the versions of their handlers. Every job type in the map must
@@ -253,6 +255,10 @@ func (c Config) validateWithDefaults() (Config, error) {
 	}
 
 	var err error
+	c.Resources, err = resolveResources(c.Resources)
+	if err != nil {
+		bad("%w", err)
+	}
 	c.HTTP, err = c.buildHTTPClient()
 	if err != nil {
 		bad("%w", err)

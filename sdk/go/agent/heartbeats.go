@@ -145,6 +145,7 @@ func (e *executor) runPeriodicChecks() heartbeatActions {
 	if e.connected && len(e.startQueue) > 0 {
 		e.startQueuedAttempts()
 		e.rejectOverdueAttempts(now)
+		e.rejectAttemptsWithoutUnits(now)
 	}
 
 	if len(e.newestAttemptByJob) > 0 {

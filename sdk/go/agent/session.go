@@ -294,6 +294,7 @@ func (a *Agent) buildHello() *wire.Hello {
 		Declarations:    a.declarations,
 		Queues:          a.cfg.Queues,
 		Slots:           a.cfg.Slots,
+		Resources:       unitCounts(a.cfg.Resources),
 		AgentVersion:    a.cfg.Version,
 		SDKVersion:      sdkName,
 		AcceptsMessages: a.onMessage != nil,

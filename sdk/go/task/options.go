@@ -12,7 +12,7 @@ import (
 //
 //	SendEmail.Enqueue(ctx, c, email, func(s *api.Submission) { s.FairnessKey = tenant })
 //
-// Except for Tags and Metadata, slices and pointers are shared with the definition, so replace them
+// Except for Tags and Metadata, slices, maps and pointers are shared with the definition, so replace them
 // instead of modifying their contents. You can clear the task's Unique, Debounce, Collect, Delay or ordering
 // key. Clearing any other field that the task sets is an error, because the cluster would set it again.
 type Option func(*api.Submission)
@@ -44,6 +44,9 @@ func MaxAttempts(n int) Option { return func(s *api.Submission) { s.MaxAttempts 
 
 // Timeout limits the duration of each attempt.
 func Timeout(d time.Duration) Option { return func(s *api.Submission) { s.Timeout = d } }
+
+// Resources replaces the units that the job asks for, such as {"gpu": 2}. To ask for none, pass a count of 0.
+func Resources(units map[string]int) Option { return func(s *api.Submission) { s.Resources = units } }
 
 // Tags adds tags to those of the task.
 func Tags(tags ...string) Option {

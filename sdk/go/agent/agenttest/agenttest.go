@@ -74,6 +74,9 @@ type Job struct {
 	Tags          []string
 	CorrelationID string
 	Traceparent   string
+	// Resources holds the number of units that the job asks for. Their IDs count from 0, unless you pass
+	// other Config.Resources to [StartAgent].
+	Resources map[string]int
 	// Secrets holds the values of the job's secrets, by name. Only a real node masks them in the output.
 	Secrets map[string]string
 	// Schedule and Tick simulate a job created by a schedule. They are the schedule's name and the
@@ -270,6 +273,11 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	// A job cannot be suspended while one of its steps is running, so it keeps its slot. Provide enough slots
 	// that its descendants never have to wait for one.
 	cfg.Slots = 10_000
+	if cfg.Resources == nil {
+		for name, units := range j.Resources {
+			cfg.Resources = append(cfg.Resources, agent.Resource{Name: name, Units: units})
+		}
+	}
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
 	cfg.HTTP = &http.Client{Transport: attempt.node}
 	cfg.HealthAddr = "off"
@@ -430,6 +438,7 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		TimeoutMillis:     int64(job.DurationOf(j.Timeout)),
 		Metadata:          j.Metadata,
 		Tags:              j.Tags,
+		Resources:         job.ResourcesOf(j.Resources).Map(),
 		Secrets:           j.Secrets,
 		Parent:            j.Parent,
 		CorrelationID:     j.CorrelationID,
