@@ -58,6 +58,7 @@ func (h *execHandler) buildCommand(payload *payloads.Exec, proc *execProcess) (*
 		inherited = append(inherited, "HOME="+account.home, "USER="+account.name, "LOGNAME="+account.name)
 	}
 	cmd.Env = buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, proc.job)
+	cmd.Env = withUnits(cmd.Env, h.agent.Resources(), proc.job.Resources)
 	return cmd, nil
 }
 

@@ -204,6 +204,9 @@ func (c *container) runArgs(image, self string, proc *execProcess) []string {
 	if proc.workdir != nil {
 		args = append(args, "--mount=type=bind,source="+proc.workdir.path+",target="+containerWorkdir)
 	}
+	for _, device := range proc.devices {
+		args = append(args, "--device="+device)
+	}
 
 	if c.isPodman {
 		args = append(args, "--http-proxy=false") // the agent's proxy variables may hold a password
@@ -350,6 +353,7 @@ func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, 
 		Limits: proc.limits.rlimits(),
 		Env:    buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, proc.job),
 	}
+	cmd.Env = withUnits(cmd.Env, h.agent.Resources(), idsInContainer(proc.job.Resources))
 
 	run := func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {
 		return h.supervisorPool.RunInContainer(conn, cmd, lifetime)

@@ -101,10 +101,10 @@ func startDefaultAgent(t testing.TB) *fakeNode {
 
 // startAgentWithHandlers starts an agent with the handlers that the register function adds, and
 // waits for the agent to connect.
-func startAgentWithHandlers(t testing.TB, register func(*agent.Agent)) *fakeNode {
+func startAgentWithHandlers(t testing.TB, register func(*agent.Agent), resources ...agent.Resource) *fakeNode {
 	t.Helper()
 	n, url := newFakeNode(t)
-	a, err := agent.New(agent.Config{Addrs: []string{url}, Slots: 4, Log: slog.New(slog.DiscardHandler)})
+	a, err := agent.New(agent.Config{Addrs: []string{url}, Slots: 4, Resources: resources, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

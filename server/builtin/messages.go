@@ -30,22 +30,23 @@ const messageTailBytes = 128
 // jobMessage describes an attempt to a worker process or a push endpoint. A call has no Fence.
 // Its ID is negative for a worker process, and absent for a push endpoint.
 type jobMessage struct {
-	ID          job.ID            `json:"id,omitempty"`
-	Type        string            `json:"type"`
-	Queue       string            `json:"queue,omitempty"`
-	Attempt     int               `json:"attempt"`
-	MaxAttempts int               `json:"max_attempts,omitempty"`
-	Fence       job.Fence         `json:"fence,omitempty"`
-	Bytes       []byte            `json:"payload_bytes,omitempty"`
-	Checkpoint  job.JSON          `json:"checkpoint,omitempty"`
-	Schedule    string            `json:"schedule,omitempty"`
-	Tick        time.Time         `json:"tick,omitzero"`
-	Timeout     job.Duration      `json:"timeout,omitempty"`
-	Deadline    time.Time         `json:"deadline,omitzero"`
-	Tags        []string          `json:"tags,omitempty"`
-	Metadata    map[string]string `json:"metadata,omitempty"`
-	Secrets     map[string]string `json:"secrets,omitempty"`
-	Traceparent string            `json:"traceparent,omitempty"`
+	ID          job.ID              `json:"id,omitempty"`
+	Type        string              `json:"type"`
+	Queue       string              `json:"queue,omitempty"`
+	Attempt     int                 `json:"attempt"`
+	MaxAttempts int                 `json:"max_attempts,omitempty"`
+	Fence       job.Fence           `json:"fence,omitempty"`
+	Bytes       []byte              `json:"payload_bytes,omitempty"`
+	Checkpoint  job.JSON            `json:"checkpoint,omitempty"`
+	Schedule    string              `json:"schedule,omitempty"`
+	Tick        time.Time           `json:"tick,omitzero"`
+	Timeout     job.Duration        `json:"timeout,omitempty"`
+	Deadline    time.Time           `json:"deadline,omitzero"`
+	Tags        []string            `json:"tags,omitempty"`
+	Metadata    map[string]string   `json:"metadata,omitempty"`
+	Resources   map[string][]string `json:"resources,omitempty"`
+	Secrets     map[string]string   `json:"secrets,omitempty"`
+	Traceparent string              `json:"traceparent,omitempty"`
 }
 
 // encodeJob returns the message {"job":{...}}. The deadline is that of ctx. The payload is copied
@@ -66,6 +67,7 @@ func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) 
 		Deadline:    deadline.UTC().Truncate(time.Millisecond),
 		Tags:        j.Tags,
 		Metadata:    j.Metadata,
+		Resources:   j.Resources,
 		Secrets:     j.Secrets(),
 		Traceparent: j.Traceparent,
 	}

@@ -56,7 +56,8 @@ type Worker struct {
 // RegisterWorker then adds a handler for each type to the agent.
 //
 // Processes start as needed. While the program cannot start, its jobs stay pending. The processes stop
-// when you call [Worker.Close] or when the agent's process exits.
+// when you call [Worker.Close] or when the agent's process exits. A job that has resources gets a new
+// process, in which the variable of each [agent.Resource] lists its units. In other processes, it is empty.
 //
 // RegisterWorker panics if [Main] has not been called. It returns an error in these cases:
 //
@@ -126,6 +127,9 @@ func (w *Worker) Close() {
 
 // handleJob runs a job or call in a worker process.
 func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte], readiness *agent.Readiness) (any, error) {
+	if len(j.Resources) > 0 {
+		return w.runInDedicatedProcess(ctx, j.RawJob)
+	}
 	if j.IsCall() {
 		if !chanutil.Acquire(ctx, w.callSem) {
 			return nil, context.Cause(ctx)
@@ -152,6 +156,30 @@ func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte], readiness 
 		case workerRecycled: // try another process
 		}
 	}
+}
+
+// runInDedicatedProcess runs a job that has resources. It needs a new process, because a library such as CUDA
+// reads its variable only once. It returns when that process is dead, and so no longer uses the units.
+func (w *Worker) runInDedicatedProcess(ctx context.Context, j *agent.RawJob) (any, error) {
+	w.mu.Lock()
+	proc, err := w.startProcessLocked(j.Resources)
+	w.mu.Unlock()
+	if err != nil {
+		return nil, newHandlerError("worker", "%s", err)
+	}
+
+	outcome := proc.runJob(ctx, j)
+	proc.terminate()
+	<-proc.exited
+
+	switch {
+	case outcome.delivery == jobDelivered:
+		return outcome.result, outcome.err
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	}
+	// A probe's process has no units, so it could not show when the program is able to start with them.
+	return nil, newHandlerError("worker", "%s", outcome.err)
 }
 
 // addHandler adds the handler for a job type. Each type has its own readiness, because a new version of the
@@ -189,7 +217,7 @@ func (w *Worker) acquire() (*workerProcess, error) {
 
 	n := len(w.idle)
 	if n == 0 {
-		return w.startProcessLocked()
+		return w.startProcessLocked(nil)
 	}
 	proc := w.idle[n-1]
 	w.idle = w.idle[:n-1]
@@ -220,11 +248,11 @@ func (w *Worker) remove(proc *workerProcess) {
 		return
 	}
 
-	if proc.exitStatus.Code != 0 {
+	if proc.exitStatus.Code != 0 && !proc.isDedicated {
 		w.cfg.Log.Warn("worker process exited", "exit", describeExit(proc.exitStatus))
 	}
 	if w.running == 0 && proc.lastJob != nil {
-		if next, err := w.startProcessLocked(); err == nil { // otherwise, the next job reports the error
+		if next, err := w.startProcessLocked(nil); err == nil { // otherwise, the next job reports the error
 			w.idle = append(w.idle, next)
 		}
 	}
@@ -233,7 +261,7 @@ func (w *Worker) remove(proc *workerProcess) {
 // buildCommand returns the command that starts a worker process. The process inherits the agent's
 // whole environment, except for the ORRERY_* variables. This is safe because the operator chose the
 // program.
-func (w *Worker) buildCommand() (*supervise.Command, error) {
+func (w *Worker) buildCommand(units map[string][]string) (*supervise.Command, error) {
 	path, err := exec.LookPath(w.cfg.Argv[0])
 	if err != nil {
 		return nil, err
@@ -254,5 +282,6 @@ func (w *Worker) buildCommand() (*supervise.Command, error) {
 		}
 	}
 	cmd.Env = append(cmd.Env, clusterEnv(w.agent)...)
+	cmd.Env = withUnits(cmd.Env, w.agent.Resources(), units)
 	return cmd, nil
 }

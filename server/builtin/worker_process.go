@@ -37,6 +37,8 @@ type workerProcess struct {
 	assignment atomic.Pointer[assignment]
 	offered    job.ID // the number of jobs and calls so far
 	secrets    secretHistory
+	// isDedicated is set if the process runs only one job, which has resources.
+	isDedicated bool
 
 	stdin     *os.File
 	lastWrite chan struct{} // closed when the latest write to stdin has ended
@@ -89,18 +91,19 @@ const (
 	workerNotReady                       // the program is unable to receive the job
 )
 
-// startProcessLocked starts a process without waiting for it.
-func (w *Worker) startProcessLocked() (*workerProcess, error) {
-	cmd, err := w.buildCommand()
+// startProcessLocked starts a process without waiting for it. units is nil unless the process is for one job.
+func (w *Worker) startProcessLocked(units map[string][]string) (*workerProcess, error) {
+	cmd, err := w.buildCommand(units)
 	if err != nil {
 		return nil, err
 	}
 
 	proc := &workerProcess{
-		cfg:      &w.cfg,
-		stopping: make(chan struct{}),
-		ready:    make(chan struct{}),
-		exited:   make(chan struct{}),
+		cfg:         &w.cfg,
+		isDedicated: units != nil,
+		stopping:    make(chan struct{}),
+		ready:       make(chan struct{}),
+		exited:      make(chan struct{}),
 	}
 	proc.terminate = sync.OnceFunc(func() { close(proc.stopping) })
 	proc.becomeIdle()
