@@ -49,6 +49,9 @@ Flags enable more job types:
 With --watch DIR, the agent emits a file.changed event for each new or changed file in
 DIR. A workflow trigger can start a run from it. See /docs/guides/file-watch.
 
+With --resource, the agent offers units of something, such as GPUs, that jobs can ask for.
+Each unit goes to one job at a time. See /docs/guides/gpu-machines.
+
 Commands run as the agent's user. Use a dedicated user, or run the agent as root with
 --exec-user. /docs/reference/builtin-handlers describes each payload field, and what happens to a command
 when its job is cancelled or its agent is killed or disconnected.
@@ -69,6 +72,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 		Example: `  orrery agent start --exec --slots 8
   orrery agent start --addr https://node1:7700,https://node2:7700 --token-file agent.token \
     --exec --queues build,default --group builders --label os=linux
+  orrery agent start --exec --resource gpu=4,env=CUDA_VISIBLE_DEVICES --resource memory_gb=256
   orrery agent start --config /etc/orrery/agent.yaml`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -98,6 +102,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 	registerConfigFlag(cmd, &builtins.agentConfigFile)
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
+	registerAgentResourceFlag(cmd, &cfg.Resources)
 	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")
 	flags.StringVar(&cfg.KeyFile, "key-file", "",
 		"`file` in which an agent that starts with a join token keeps its own key; requires --id (default: keep the key in memory)")
