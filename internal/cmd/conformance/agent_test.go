@@ -23,6 +23,8 @@ func agentConfig(env []string, format wire.Format) agent.Config {
 			cfg.ID = value
 		case "ORRERY_AGENT_SLOTS":
 			cfg.Slots, _ = strconv.Atoi(value)
+		case "ORRERY_AGENT_GPUS":
+			cfg.Resources = []agent.Resource{{Name: "gpu", Units: 4, IDs: strings.Split(value, ",")}}
 		}
 	}
 	return cfg

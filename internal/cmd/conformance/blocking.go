@@ -72,6 +72,24 @@ func expectAssignedWhileRunning(ctx context.Context, r *caseRun, args []string) 
 	return expectHandlerStopped(ctx, r, args)
 }
 
+// expectNoOverlap waits for the result or the rejection of one job. After a result, the handler of another
+// job must have stopped.
+func expectNoOverlap(ctx context.Context, r *caseRun, args []string) error {
+	received := func(kind string) bool {
+		return slices.ContainsFunc(r.unmatchedMessages, func(m *agentMessage) bool {
+			return m.kind == kind && fmt.Sprint(m.jsonFields["job"]) == args[0]
+		})
+	}
+
+	err := r.awaitOrViolation(ctx, r.stepTimeout, "a result or a reject for job "+args[0], func() (bool, error) {
+		return received("result") || received("reject"), nil
+	})
+	if err != nil || received("reject") {
+		return err
+	}
+	return expectHandlerStopped(ctx, r, args[1:])
+}
+
 // killProcess sends SIGKILL to the agent's main process, but not to its child processes.
 func killProcess(_ context.Context, r *caseRun, _ []string) error {
 	r.exitAllowed = true

@@ -33,6 +33,10 @@ var directives = []struct {
 	{`the agent starts with 1 slot and is welcomed`, func(ctx context.Context, r *caseRun, _ []string) error {
 		return r.startAndWelcomeAgent(ctx, 1)
 	}},
+	// This directive starts the agent with a resource named gpu, whose units are a, b, c and d.
+	{`the agent starts with 4 GPUs and is welcomed`, func(ctx context.Context, r *caseRun, _ []string) error {
+		return r.startAndWelcomeAgent(ctx, defaultAgentSlots, "ORRERY_AGENT_GPUS=a,b,c,d")
+	}},
 	// This directive sets the next dispatch_seq. It simulates the jump that happens when a new
 	// leader takes over.
 	{`dispatch_seq continues from (\d+)`, setNextMessageNumber},
@@ -49,6 +53,7 @@ var directives = []struct {
 	{`the handler of job (\d+) is running`, expectHandlerRunning},
 	{`the handler of job (\d+) has stopped`, expectHandlerStopped},
 	{`job (\d+) is assigned for (\S+), or until its handler has stopped`, expectAssignedWhileRunning},
+	{`job (\d+) is rejected, or runs after the handler of job (\d+) has stopped`, expectNoOverlap},
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader
 	// is back, the nodes respond to every hello with a welcome message automatically.
@@ -111,12 +116,12 @@ func findDirective(text string) (directiveFunc, []string, error) {
 // specifies another number.
 const defaultAgentSlots = 4
 
-func (r *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string) error {
+func (r *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string, env ...string) error {
 	r.invariants = newInvariantChecker(slots)
 	r.invariants.lastSentMessageNumber = 1 << 40 // a realistic dispatch_seq for a leader in the first Raft term
 	var err error
 	r.agentProcess, err = r.startAgent(ctx,
-		"ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+r.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
+		append(env, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+r.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))...)
 	return err
 }
 
@@ -179,8 +184,8 @@ func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error
 
 // startAndWelcomeAgent starts the agent, welcomes it, and waits for its
 // first heartbeat.
-func (r *caseRun) startAndWelcomeAgent(ctx context.Context, slots int) error {
-	if err := r.startAgentProcess(ctx, slots, r.nodes[0].baseURL+","+r.nodes[1].baseURL); err != nil {
+func (r *caseRun) startAndWelcomeAgent(ctx context.Context, slots int, env ...string) error {
+	if err := r.startAgentProcess(ctx, slots, r.nodes[0].baseURL+","+r.nodes[1].baseURL, env...); err != nil {
 		return err
 	}
 	if err := r.expectMessage(ctx, scriptMessage{kind: "hello", body: map[string]any{}}, agentStartTimeout); err != nil {

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -20,6 +22,9 @@ func registerOptionalFeatures(a *agent.Agent) {
 	agent.Handle(a, "conformance.middleware", func(context.Context, *agent.Job[any]) (string, error) { return "handler", nil })
 	declaring := task.Definition[any, any]{Type: "conformance.declared", MaxAttempts: 1, Timeout: 30 * time.Second}
 	agent.Handle(a, declaring, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil })
+	agent.Handle(a, "conformance.units", func(_ context.Context, j *agent.Job[any]) (string, error) {
+		return cmp.Or(strings.Join(j.Resources["gpu"], ","), "none"), nil
+	})
 	agent.Handle(a, "conformance.partial", func(ctx context.Context, j *agent.Job[struct{ Step bool }]) (string, error) {
 		work := func(ctx context.Context) (string, error) {
 			<-ctx.Done()

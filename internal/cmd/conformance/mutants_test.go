@@ -44,6 +44,12 @@ type proxyState struct {
 func forwardUnchanged(m ...wire.Message) (on, back []wire.Message) { return m, nil }
 
 var mutants = map[string]*mutant{
+	"frees units before the handler stops": {detectingCase: "resources-revoked", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+		if m.Dispatch != nil && m.Dispatch.Type == blockingJobType {
+			m.Dispatch.Resources = nil
+		}
+		return forwardUnchanged(m)
+	}},
 	"never resends results": {detectingCase: "results-are-kept", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
 			if p.messageCountsByAttempt[wire.AssignedAttempt{Job: r.Job, Fence: r.Fence}]++; p.messageCountsByAttempt[wire.AssignedAttempt{Job: r.Job, Fence: r.Fence}] > 1 {

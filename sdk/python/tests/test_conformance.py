@@ -25,7 +25,7 @@ _UNSUPPORTED_CASES = {
 # same, so these cases cover how handlers start and stop.
 _IN_PROCESS_CASES = [
     "blocking-cancelled", "blocking-lease-lost", "blocking-timeout", "calls-input", "cancel", "failures", "log",
-    "middleware", "output-replay", "sigterm", "steps-replay", "steps-sleep", "twin",
+    "middleware", "output-replay", "resources", "resources-revoked", "sigterm", "steps-replay", "steps-sleep", "twin",
 ]  # fmt: skip
 _EXAMPLE_CASES = ["cancel", "connection-lost", "job", "lease-without-answers", "results-are-kept", "sigterm"]
 
