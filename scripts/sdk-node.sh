@@ -74,7 +74,7 @@ test/openapi/check.sh
 npm run --silent lint
 ../../scripts/lint-javascript.sh
 if [[ ${1-} == --short ]]; then
-	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,names,options,outside-input,overrun,probe,record-jobs,retry-cases,safety,sagas,steps,streaming,task,testing,values}.test.js
+	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,names,options,outside-input,overrun,probe,record-jobs,resources,retry-cases,safety,sagas,steps,streaming,task,testing,values}.test.js
 	conformance functions
 	random_handlers
 	connection_faults

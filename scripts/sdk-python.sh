@@ -101,7 +101,7 @@ unit_tests=test_deferred_annotations,test_imports,test_log,test_loops,test_retry
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_stopped_work,test_streaming" "run $unit_tests" format lint)
+	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_resources,test_stopped_work,test_streaming" "run $unit_tests" format lint)
 elif [[ ${1-} == --runtimes ]]; then
 	steps=("on_runtime "{3.14,3.15}" "{asyncio,uvloop,coverage})
 elif [[ ${1-} == --bounds ]]; then
