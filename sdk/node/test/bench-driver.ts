@@ -26,7 +26,9 @@ async function compensatedSteps(job: RunningJob<Required<Payload>>): Promise<voi
 }
 
 async function runAgent(): Promise<void> {
-	const agent = new Agent({ slots: 16 });
+	const resources = process.env["BENCH_GPUS"] ? { gpu: { units: 4, env: "BENCH_GPUS" } } : undefined;
+	const agent = new Agent({ slots: 16, resources });
+	agent.handle("bench.gpu", (job) => job.resources["gpu"]!.join());
 	agent.handle(echo, (job) => job.payload.text);
 	agent.handle(repeated("bench.children"), async (job) => {
 		const results = await job.map("all", echo, new Array<Payload>(job.payload.n).fill(job.payload));

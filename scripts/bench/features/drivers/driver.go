@@ -12,6 +12,7 @@ import (
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -66,7 +67,14 @@ func main() {
 }
 
 func newAgent() *agent.Agent {
-	a := must(agent.New(agent.Config{Slots: 16}))
+	cfg := agent.Config{Slots: 16}
+	if os.Getenv("BENCH_GPUS") != "" {
+		cfg.Resources = []agent.Resource{{Name: "gpu", Units: 4, Env: "BENCH_GPUS"}}
+	}
+	a := must(agent.New(cfg))
+	agent.Handle(a, "bench.gpu", func(_ context.Context, j *agent.Job[payload]) (string, error) {
+		return strings.Join(j.Resources["gpu"], ","), nil
+	})
 	agent.Handle(a, echo, func(_ context.Context, j *agent.Job[payload]) (string, error) { return j.Args.Text, nil })
 	agent.Handle(a, "bench.children", func(ctx context.Context, j *agent.Job[payload]) (int, error) {
 		results, err := agent.Map(ctx, "all", echo.Each(slices.Repeat([]payload{j.Args}, j.Args.N)))

@@ -1,6 +1,7 @@
 """Runs the benchmark's cases with the Python SDK. See ../cases/sdks.py for the protocol."""
 
 import json
+import os
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -8,12 +9,18 @@ from typing import Any
 
 import orrery
 
-app = orrery.App()
+gpus = {"gpu": {"units": 4, "env": "BENCH_GPUS"}} if "BENCH_GPUS" in os.environ else None
+app = orrery.App(agent_options={"resources": gpus})
 
 
 @app.task(name="bench.echo")
 def echo(text: str) -> str:
     return text
+
+
+@app.task(name="bench.gpu")
+def gpu(text: str) -> str:
+    return os.environ["BENCH_GPUS"]
 
 
 @app.task(name="bench.children")
