@@ -78,6 +78,7 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		"delayed job":            "guides/jobs",
 		"retries exhausted":      "guides/dead-letter-queue",
 		"prevent duplicate jobs": "guides/deduplication",
+		"GPU machines":           "guides/gpu-machines",
 		"systemd":                "operations/install",
 		"prometheus":             "operations/prometheus",
 		"quorum":                 "operations/production",
