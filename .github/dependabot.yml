@@ -18,6 +18,7 @@ updates:
 
   - package-ecosystem: npm
     directories:
+      - /examples/ai-agent
       - /examples/express
       - /examples/llm-tool-loop
       - /examples/nestjs

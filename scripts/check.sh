@@ -47,6 +47,7 @@
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis, RabbitMQ and Kafka
 #   long-keycloak    single sign-on in a browser and in the CLI, with Keycloak
 #   long-tenants     examples/multi-tenant on three nodes, with PostgreSQL and Chromium
+#   long-ai-agent    examples/ai-agent on three nodes, with reloads in Chromium and a killed leader
 #   long-applications  Airflow, Wagtail and NestJS as packages, and Bun and Deno
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
@@ -368,6 +369,7 @@ step_relay() {
 step_long_relay() { use_binary && scripts/integration/relay.sh; }
 step_long_keycloak() { use_binary && scripts/integration/keycloak.sh; }
 step_long_tenants() { use_binary && scripts/integration/multi-tenant.sh; }
+step_long_ai_agent() { use_binary && scripts/integration/ai-agent.sh; }
 step_long_applications() { use_binary && scripts/integration/applications/applications.sh; }
 step_long_dotnet() { use_binary && scripts/sdk-dotnet.sh; }
 step_long_languages() { use_binary && scripts/languages.sh; }
