@@ -3,10 +3,12 @@ package agent
 import "context"
 
 // repeatsKeptOutput reports whether the caller is replaying code whose output the cluster has kept. A function
-// step that succeeds keeps all output before it, and a new attempt replaces the rest.
+// step that succeeds keeps all output before it, and a new attempt replaces the rest. A parallel step that has
+// already been called proves nothing, because it may have finished before this output.
 func (s *stepState) repeatsKeptOutput(ctx context.Context) bool {
 	s.mu.Lock()
-	precedesSuccess := s.history.delivered.highest < s.lastEarlierSuccess
+	last := s.lastEarlierSuccess
+	precedesSuccess := last != nil && s.history.delivered.highest <= last.After && s.unreached[last.Name]
 	mayBeInFunction := s.end.holds > 0
 	s.mu.Unlock()
 

@@ -39,6 +39,14 @@ it("keeps the output before a checkpoint", async () => {
 	assert.deepEqual(output, ["row", "footer"]);
 });
 
+it("loses no output that follows parallel steps", async () => {
+	const { output } = await runHandler(async (job) => {
+		await Promise.all(["a", "b"].map((name) => job.step(name, () => null).then(() => job.send(name))));
+		await job.sleep("pause", "1m");
+	}, null);
+	assert.deepEqual(output, ["a", "b"]);
+});
+
 it("keeps all output when the job continues as new", async () => {
 	const { output } = await runHandler(async (job: RunningJob<number>) => {
 		await job.send(job.payload);

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import orrery
 from orrery.testing import run_handler
 
@@ -39,6 +41,18 @@ def test_suspended_job_shows_its_question() -> None:
 
 def test_checkpoint_keeps_the_output_before_it() -> None:
     assert run_handler(export).output == ["row", "footer"]
+
+
+def test_output_that_follows_parallel_steps_is_not_lost() -> None:
+    async def fan_out(job: orrery.Job) -> None:
+        async def branch(name: str) -> None:
+            await job.step(name, lambda: None)
+            await job.send(name)
+
+        await asyncio.gather(branch("a"), branch("b"))
+        await job.durable_sleep("pause", 60)
+
+    assert run_handler(fan_out).output == ["a", "b"]
 
 
 def test_continuation_keeps_all_output() -> None:

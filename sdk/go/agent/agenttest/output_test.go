@@ -54,6 +54,16 @@ func streamRounds(ctx context.Context, j *agent.Job[int]) (any, error) {
 	return nil, j.ContinueAsNew(ctx, j.Args+1)
 }
 
+func streamBetweenSteps(ctx context.Context, j *agent.Job[int]) (any, error) {
+	for _, name := range []string{"a", "b", "c"} {
+		if _, err := agent.Step(ctx, name, func(context.Context) (any, error) { return nil, nil }); err != nil {
+			return nil, err
+		}
+		_ = j.Send(name)
+	}
+	return nil, agent.Sleep(ctx, "pause", time.Minute)
+}
+
 func TestPartsAreThoseOfALateReader(t *testing.T) {
 	approved := map[string][]any{"approved": {true}}
 	for name, test := range map[string]struct {
@@ -62,6 +72,7 @@ func TestPartsAreThoseOfALateReader(t *testing.T) {
 		want    string
 	}{
 		"replays and a retry": {streamChat, agenttest.Job{Signals: approved}, `"hello" "plan" "question" "answer 2"`},
+		"between steps":       {streamBetweenSteps, agenttest.Job{}, `"a" "b" "c"`},
 		"suspended":           {streamChat, agenttest.Job{}, `"hello" "plan" "question"`},
 		"checkpoint":          {streamExport, agenttest.Job{}, `"row" "footer"`},
 		"continuations":       {streamRounds, agenttest.Job{Continuations: 2}, "1 2 3"},

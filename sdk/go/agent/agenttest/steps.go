@@ -20,6 +20,8 @@ type step struct {
 	owner                *simJob
 	name, digest, signal string
 	kind                 job.StepKind
+	// after is the number of the last outcome that the handler had received when it began the step.
+	after int
 	// waits holds the step's signals and timers, including a backoff or a timeout. They count from startedAt.
 	waits     []wire.StepWait
 	startedAt time.Duration
@@ -157,6 +159,7 @@ func (c *cluster) updateStep(s *step, msg *wire.Step, ack *wire.StepAck) {
 func (c *cluster) beginStep(s *step, msg *wire.Step) {
 	s.startedAt = c.now
 	s.digest = msg.Digest
+	s.after = msg.After
 	switch {
 	case msg.Wait != nil:
 		s.kind = job.StepWait{Signal: msg.Wait.Signal}.Kind()
@@ -231,6 +234,7 @@ func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
 	outcome.Kind = cmp.Or(s.kind, job.StepFunction) // a step that never started has no kind
 	outcome.Signal = s.signal
 	outcome.Digest = s.digest
+	outcome.After = s.after
 	outcome.Count = s.count
 
 	s.outcome = &outcome
