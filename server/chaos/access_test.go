@@ -41,7 +41,7 @@ var credentials struct {
 func (ha *harness) issueCredentials(ctx context.Context) error {
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	for secret, role := range map[*string]job.RoleBinding{
-		&credentials.submitter:        {Role: "submitter", Types: []string{"work", "exec", callJobType, outputJobType, uniqueJobType}},
+		&credentials.submitter:        {Role: "submitter", Types: []string{"work", "exec", callJobType, outputJobType, valuesJobType, uniqueJobType}},
 		&credentials.operator:         {Role: "operator"},
 		&credentials.approver:         {Role: "approver", Workflows: []string{"flow-approval"}},
 		&credentials.viewer:           {Role: "viewer", Namespace: "*"},
@@ -58,7 +58,7 @@ func (ha *harness) issueCredentials(ctx context.Context) error {
 		*secret = created.Secret
 	}
 	join, err := c.JoinTokens.Create(ctx, api.JoinTokenRequest{MaxUses: 10_000, ExpiresIn: job.DurationOf(24 * time.Hour), Grant: job.AgentGrant{Types: []string{
-		"work", "exec", "misbehave", sagaJobType, "undo", callJobType, outputJobType, tickJobType, noopJobType, workflowJobType, callbackJobType, concurrencyLimitedType, rateLimitedType, orderedJobType,
+		"work", "exec", "misbehave", sagaJobType, "undo", callJobType, outputJobType, valuesJobType, tickJobType, noopJobType, workflowJobType, callbackJobType, concurrencyLimitedType, rateLimitedType, orderedJobType,
 	}}})
 	if err != nil {
 		return fmt.Errorf("create a join token: %w", err)

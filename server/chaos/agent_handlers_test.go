@@ -107,6 +107,7 @@ func (l *activityLog) registerHandlers(a *agent.Agent) {
 		}
 		return struct{}{}, nil
 	})
+	agent.Handle(a, valuesJobType, sendValues)
 	recordedNumber := 0
 	agent.HandleTwin(a, func(ctx context.Context, desired job.JSON) (job.JSON, error) {
 		recordedNumber++

@@ -16,9 +16,10 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, l *violationL
 	}
 	h := newHTTPClient(&http.Transport{MaxIdleConnsPerHost: 8})
 	return agentWorkloads{
-		callWorkload:   &callWorkload{jobWorkload: load, http: h, agentIDs: agents},
-		outputWorkload: &outputWorkload{jobWorkload: load, violations: l},
-		twinWorkload:   &twinWorkload{jobWorkload: load, agentIDs: agents, perWriterCounters: map[[2]string]*counterBounds{}, sharedCounters: map[[2]string]*counterBounds{}},
+		callWorkload:         &callWorkload{jobWorkload: load, http: h, agentIDs: agents},
+		outputWorkload:       &outputWorkload{jobWorkload: load, violations: l},
+		storedOutputWorkload: &storedOutputWorkload{jobWorkload: load, violations: l},
+		twinWorkload:         &twinWorkload{jobWorkload: load, agentIDs: agents, perWriterCounters: map[[2]string]*counterBounds{}, sharedCounters: map[[2]string]*counterBounds{}},
 	}
 }
 
@@ -32,6 +33,7 @@ func (ha *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync
 		all.Go(func() { ha.twinWorkload.run(ctx, ha.seed, workerID) })
 	}
 	all.Go(func() { ha.outputWorkload.submitAndFollowLoop(ctx, streamCtx, ha.seed) })
+	all.Go(func() { ha.storedOutputWorkload.submitAndFollowLoop(ctx, streamCtx, ha.seed) })
 }
 
 // streamEndTimeout is how long an output stream may stay open after its job has finished.
@@ -43,6 +45,7 @@ func (ha *harness) settleAgentWorkloads(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
 		ha.outputWorkload.streamReaderWG.Wait()
+		ha.storedOutputWorkload.liveReaderWG.Wait()
 		close(done)
 	}()
 	select {
@@ -60,7 +63,7 @@ func (ha *harness) settleAgentWorkloads(ctx context.Context) {
 	ha.settleTwins(ctx)
 }
 
-// checkAgentWorkloads checks the results of the call and twin workloads, and logs statistics.
+// checkAgentWorkloads checks the results of the call, stored output and twin workloads, and logs statistics.
 func (ha *harness) checkAgentWorkloads(ctx context.Context) {
 	if ha.mode == "failover" {
 		return
@@ -76,5 +79,6 @@ func (ha *harness) checkAgentWorkloads(ctx context.Context) {
 	}
 	answers := checkCalls(ha.callWorkload.callRecords, activity, live, ha.violations)
 	ha.logf("%d calls with %d replies; %d streams, %d KiB read and %d KiB missing", len(ha.callWorkload.callRecords), answers, ha.outputWorkload.finishedStreamCount, ha.outputWorkload.bytesRead>>10, ha.outputWorkload.bytesMissing>>10)
+	ha.checkStoredOutputs(ctx)
 	ha.checkTwins(ctx, activity)
 }

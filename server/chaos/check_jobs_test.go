@@ -29,7 +29,7 @@ func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 	defer cancel()
 	for time.Since(start) < allWorkFinishTimeout && ctx.Err() == nil {
 		var err error
-		left, err = ha.listJobs(limited, ha.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, orderedJobType, outputJobType}, States: activeStates})
+		left, err = ha.listJobs(limited, ha.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, orderedJobType, outputJobType, valuesJobType}, States: activeStates})
 		if err == nil && len(left) == 0 {
 			return time.Since(start)
 		}

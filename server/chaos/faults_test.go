@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // fault is a kind of failure that the suite can inject.
@@ -315,11 +316,40 @@ func networkFaults() []fault {
 	}
 }
 
+// nodeOfAgent returns the node to which an agent is connected, or else the leader.
+func (ha *harness) nodeOfAgent(ctx context.Context, p *agentProcess) (*node, error) {
+	leader, err := ha.waitForLeader(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	if a, err := newClient(client.Config{Addr: leader.httpAddr}).Agents.Get(ctx, p.config.ID); err == nil {
+		for _, n := range ha.nodes {
+			if status, err := ha.cluster.fetchStatus(ctx, n); err == nil && status.Node == a.Node {
+				return n, nil
+			}
+		}
+	}
+	return leader, nil
+}
+
 func agentFaults() []fault {
 	pick := func(h *harness, r *rand.Rand) *agentProcess { return h.agents[r.IntN(len(h.agents))] }
 	return []fault{
 		{name: "agent-kill", baseDuration: time.Second, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			p := pick(h, r)
+			p.process().kill()
+			ctxutil.Sleep(ctx, duration)
+			return p.start()
+		}},
+		{name: "agent-and-node-kill", baseDuration: time.Second, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			// The node dies first, so that neither process can deliver the output that it holds.
+			p := pick(h, r)
+			n, err := h.nodeOfAgent(ctx, p)
+			if err != nil {
+				return err
+			}
+			h.killNode(n)
 			p.process().kill()
 			ctxutil.Sleep(ctx, duration)
 			return p.start()
@@ -344,6 +374,17 @@ func agentFaults() []fault {
 			// Isolate an agent from all nodes for longer than its lease. It must stop its own jobs.
 			h.net.block(linksBetween([]string{pick(h, r).config.ID}, h.nodeNames())...)
 			ctxutil.Sleep(ctx, duration)
+			return nil
+		}},
+		{name: "agent-reset", baseDuration: 2 * time.Second, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			// The agent reconnects repeatedly within its lease, and resends output that a node already has.
+			links := linksBetween([]string{pick(h, r).config.ID}, h.nodeNames())
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
+				h.net.resetOnData(links...)
+				ctxutil.Sleep(ctx, 50*time.Millisecond)
+				h.net.heal()
+				ctxutil.Sleep(ctx, 250*time.Millisecond)
+			}
 			return nil
 		}},
 		{name: "agent-cut-from-one", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {

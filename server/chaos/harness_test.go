@@ -114,9 +114,10 @@ type harness struct {
 
 // agentWorkloads holds the workloads for calls, streamed output and twins.
 type agentWorkloads struct {
-	callWorkload   *callWorkload
-	outputWorkload *outputWorkload
-	twinWorkload   *twinWorkload
+	callWorkload         *callWorkload
+	outputWorkload       *outputWorkload
+	storedOutputWorkload *storedOutputWorkload
+	twinWorkload         *twinWorkload
 }
 
 // leaderKill is the time at which a leader was killed.

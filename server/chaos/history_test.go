@@ -63,6 +63,7 @@ var invariantDescriptions = [...]string{
 	30: "a power cut loses no acknowledged job, result or backup",
 	31: "jobs that share an ordering key run one at a time, in the order in which they were accepted",
 	32: "the ledger of each saga on a Python or Node.js agent shows that it was completed, undone or left to an operator",
+	33: "live and late readers receive the same stored output, completely and exactly once",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

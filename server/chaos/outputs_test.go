@@ -5,6 +5,7 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -70,26 +71,36 @@ func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, see
 	}
 }
 
-// readStream reads a job's stream to its end, reconnecting to a random node every few seconds.
-func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, c *streamChecker) {
-	for !c.finished && ctx.Err() == nil {
+// followStream passes the parts of a job's stream to check, reconnecting to a random node every few
+// seconds. It returns an error if check reports a problem, or if ctx is done before the stream ends.
+func (jw *jobWorkload) followStream(ctx context.Context, r *rand.Rand, id job.ID, check func(*api.JobPart) (problem string)) error {
+	for lastPartID := ""; ctx.Err() == nil; ctxutil.Sleep(ctx, 10*time.Millisecond) {
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
-		for p, err := range w.jobWorkload.newShuffledClient(r, credentials.submitter).Jobs.Watch(roundCtx, c.jobID, client.WatchOptions{After: c.lastPartID}) {
+		for p, err := range jw.newShuffledClient(r, credentials.submitter).Jobs.Watch(roundCtx, id, client.WatchOptions{After: lastPartID}) {
 			if err != nil {
 				break
 			}
-			if problem := c.checkPart(&p); problem != "" {
-				w.violations.add(18, "job %d, after %q: %s", c.jobID, c.lastPartID, problem)
+			if problem := check(&p); problem != "" {
 				cancel()
-				return
+				return fmt.Errorf("after %q: %s", lastPartID, problem)
 			}
+			if p.End != nil {
+				cancel()
+				return nil
+			}
+			lastPartID = p.ID
 		}
 		cancel()
-		ctxutil.Sleep(ctx, 10*time.Millisecond)
 	}
-	if !c.finished {
-		w.violations.add(18, "the stream of job %d did not end", c.jobID)
+	return errors.New("the stream did not end")
+}
+
+// readStream checks a job's stream to its end.
+func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, c *streamChecker) {
+	if err := w.jobWorkload.followStream(ctx, r, c.jobID, c.checkPart); err != nil {
+		w.violations.add(18, "job %d: %v", c.jobID, err)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.finishedStreamCount, w.bytesRead, w.bytesMissing = w.finishedStreamCount+1, w.bytesRead+c.bytesRead, w.bytesMissing+c.bytesMissing
@@ -101,7 +112,6 @@ type streamChecker struct {
 	linesPerAttempt int
 	attempt         int
 	nextByteOffset  int64
-	lastPartID      string
 	finished        bool
 
 	bytesRead, bytesMissing int64
@@ -136,7 +146,6 @@ func (c *streamChecker) checkPart(p *api.JobPart) (problem string) {
 	if !strings.HasSuffix(p.ID, fmt.Sprintf(".%d", c.nextByteOffset)) {
 		return fmt.Sprintf("part ID %s does not end with the offset %d", p.ID, c.nextByteOffset)
 	}
-	c.lastPartID = p.ID
 	if p.End == nil {
 		return ""
 	}

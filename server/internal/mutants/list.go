@@ -537,6 +537,16 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/ordering.go", "case !wasListed &&", "case !(MUTATED && old != nil) && !wasListed &&"}},
 	},
 	{
+		name: "output-step", removedSafeguard: "a node does not send output ahead of a step",
+		detectingInvariants: "33", chaosFaults: "agent-and-node-kill", chaosRunDuration: "40s",
+		sourceEdits: []sourceEdit{{"agentconn/route.go", "		case m.Step != nil:\n			s.markOutputDue(", "		case !MUTATED && m.Step != nil:\n			s.markOutputDue("}},
+	},
+	{
+		name: "output-duplicate", removedSafeguard: "a node does not drop the output that an agent resends",
+		detectingInvariants: "18 33", chaosFaults: "agent-reset", chaosRunDuration: "30s",
+		sourceEdits: []sourceEdit{{"agentconn/job_output.go", "if chunk.OutputOffset < o.sessionEndOffset {", "if chunk.OutputOffset < ifElse(MUTATED, o.endOffset, o.sessionEndOffset) {"}},
+	},
+	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/lock.go", "case isSuperseded:", "case !MUTATED && isSuperseded:"}},
