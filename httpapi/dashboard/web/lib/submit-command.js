@@ -46,6 +46,8 @@ function fieldFlags(field, value) {
       return ["--without", list(value)];
     case "metadata":
       return options(value).flatMap((pair) => ["--meta", pair]);
+    case "resources":
+      return options(value).flatMap((pair) => ["--resource", pair]);
     case "retry":
       return Object.entries(value).map(([name, v]) => `${flagName("retry_" + name)}=${list(v)}`);
     case "unique":

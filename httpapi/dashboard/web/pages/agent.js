@@ -7,6 +7,7 @@ import { withTerm } from "../lib/filter-syntax.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
+import { formatUsage } from "../lib/resource-units.js";
 import { link, navigate } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
@@ -45,6 +46,7 @@ function AgentDetails({ agent: a }) {
                 >${formatNumber(a.load && a.load.assigned - a.load.waiting)} of ${formatNumber(a.slots)}</a
               >`,
             ],
+            ["Resources", formatUsage(a)],
             ...Object.entries(a.load?.gauges ?? {}).map(([k, v]) => [
               k,
               k === "cpu" || k === "memory" ? Math.round(v * 100) + "%" : Math.round(v * 100) / 100,

@@ -6,6 +6,7 @@ import { Actions } from "../lib/action.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
+import { formatUsage } from "../lib/resource-units.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
@@ -110,6 +111,13 @@ function AgentViews({ fleet, query, selector }) {
     ${view === "list" && html`<${AgentTable} selector=${selector} total=${fleet.total} />`}`;
 }
 
+/** @type {import("../lib/table.js").Column<Api<"Agent">>} */
+const resourcesColumn = {
+  title: "Resources",
+  width: "2fr",
+  cell: (a) => html`<span title=${formatUsage(a)}>${formatUsage(a)}</span>`,
+};
+
 /** @param {{selector: string, total: number}} props */
 function AgentTable({ selector, total }) {
   const list = useList("/v1/agents", {
@@ -147,6 +155,7 @@ function AgentTable({ selector, total }) {
         end: true,
         cell: (a) => `${formatNumber(a.load && a.load.assigned - a.load.waiting)}/${formatNumber(a.slots)}`,
       },
+      ...(list.rows.some(formatUsage) ? [resourcesColumn] : []),
       {
         title: "Group",
         sort: (a) => a.group,

@@ -8,6 +8,7 @@ import { path } from "../lib/api.js";
 import { withTerm } from "../lib/filter-syntax.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
+import { formatNeeds } from "../lib/resource-units.js";
 import { durationSpan, stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
@@ -215,6 +216,7 @@ function Details({ job }) {
         ["Continuations", job.steps?.continuations],
         ["Timeout", job.timeout],
         ["Agent selector", job.requires],
+        ["Resources", formatNeeds(job.resources)],
         ["Expires", job.expires_at && html`<${Time} at=${job.expires_at} />`],
         ["Schedule", job.schedule && html`<${Link} href=${link(["schedules", job.schedule])}>${job.schedule}</>`],
         [

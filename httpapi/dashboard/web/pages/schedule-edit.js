@@ -36,7 +36,11 @@ const workflowFields = ["workflow", "input"];
 const examples = ["*/15 * * * *", "0 9 * * mon-fri", "@daily", "@every 90s", "0 8 1 * *"];
 
 /** The fields that hold objects. A patch replaces them as a whole, so that it can remove their members. */
-const objectFields = ["input", "catch_up", ...["payload", "metadata", "retry", "unique"].map((f) => "template." + f)];
+const objectFields = [
+  "input",
+  "catch_up",
+  ...["payload", "metadata", "resources", "retry", "unique"].map((f) => "template." + f),
+];
 
 /** @typedef {import("../lib/form-state.js").Loaded<Definition> & {defaults?: Record<string, unknown>}} Loaded */
 

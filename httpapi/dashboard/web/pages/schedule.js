@@ -10,6 +10,7 @@ import { stateLabel } from "../lib/job-figures.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
+import { formatNeeds } from "../lib/resource-units.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
@@ -116,6 +117,7 @@ function Summary({ schedule: s }) {
           html`<${Link} href=${link("jobs", { filter: "schedule=" + s.name })}>${s.template.type}</>`,
         ],
         s.host ? ["Host", s.host] : ["Agent selector", s.template?.requires],
+        ["Resources", formatNeeds(s.template?.resources)],
         ["Last success", success ? html`<${Time} at=${success.finished_at} ago />` : "none yet"],
         ["Next tick", html`<${Time} at=${s.next_at} ago />`],
         durations.length > 1 && [`Last ${durations.length} successes`, range],
