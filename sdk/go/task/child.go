@@ -27,7 +27,7 @@ func (d Definition[In, Out]) Each(payloads []In, options ...Option) []Child[Out]
 	d.warnAboutPayload()
 	children := make([]Child[Out], len(payloads))
 	for i, payload := range payloads {
-		if len(options) > 0 {
+		if len(options) > 0 || len(d.Without) > 0 {
 			children[i] = d.With(payload, options...)
 			continue
 		}

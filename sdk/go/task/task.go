@@ -78,6 +78,8 @@ func (d Definition[In, Out]) Schedule(
 	for _, apply := range options {
 		apply(&schedule)
 	}
+	// If an option has cleared a field that cannot be turned off, each tick takes it from the task again.
+	_ = declared.KeepRemovals((*api.Submission)(&d), (*api.Submission)(&schedule.Template))
 
 	if _, err := c.Schedules.Put(ctx, name, schedule, client.Precondition{}); err != nil {
 		return fmt.Errorf("store schedule %q: %w", name, err)
@@ -122,7 +124,7 @@ func (d Definition[In, Out]) Submission(payload In, options ...Option) api.Submi
 		apply(&submission)
 	}
 
-	if len(options) > 0 {
+	if len(options) > 0 || len(d.Without) > 0 {
 		if name := declared.KeepRemovals((*api.Submission)(&d), &submission); name != "" {
 			submission.Payload = invalidPayload{fmt.Errorf("a job cannot remove the option %s, which the task %s declares; pass another value", name, d.Type)}
 		}
