@@ -96,6 +96,7 @@ def test_removed_options_stay_off_in_a_schedule(client, address):
         ({"delay": 0}, None),
         ({"delay": None, "run_at": datetime(2040, 1, 1, tzinfo=UTC)}, None),
         ({"ordering_key_from": None, "ordering_key": "all"}, None),
+        ({"run_at": datetime(2040, 1, 1, tzinfo=UTC)}, None),
     ],
 )
 def test_only_a_removed_option_is_turned_off(client, options, without):
@@ -103,6 +104,39 @@ def test_only_a_removed_option_is_turned_off(client, options, without):
 
     assert job.body().get("without") == without
     client.submit(job)
+
+
+@pytest.mark.parametrize(
+    "options, key",
+    [
+        ({"ordering_key": "all"}, "all"),
+        ({"ordering_key": ""}, None),
+        ({"ordering_key": None}, "customer:8"),
+        ({"without": ["ordering_key_from"]}, None),
+    ],
+)
+def test_job_replaces_a_computed_ordering_key(client, options, key):
+    assert client.submit(sync.options(unique=None, **options).submission(8)).ordering_key == key
+
+
+def test_hook_turns_off_an_option_with_without():
+    hooked = orrery.App()
+    task = hooked.task(name="task", unique=True, delay=5)(lambda: None)
+    hooked.on_enqueue(lambda job: setattr(job, "without", ["unique"]))
+
+    assert task.submission().body().keys() == {"type", "payload", "delay", "without"}
+    assert task.options(unique={"by": ["/id"]}).submission().body()["unique"] == {"by": ["/id"]}
+
+
+def test_without_must_be_a_list():
+    with pytest.raises(TypeError, match=r"without=\['unique'\]"):
+        sync.options(without="unique")
+
+
+def test_every_option_is_declared_unless_it_belongs_to_one_job():
+    of_one_job = {"run_at", "expires_at", "correlation_id", "traceparent", "idempotency_key", "depends_on", "batch"}
+
+    assert orrery.JobOptions.__annotations__.keys() - of_one_job - {"without"} == _declared.BITS.keys()
 
 
 def test_option_that_is_removed_later_is_turned_off():
@@ -190,7 +224,7 @@ def test_option_without_a_neutral_value_cannot_be_removed(option, value):
 def test_alternative_option_replaces_a_declared_one():
     task = orrery.App().task(name="task", fairness_key_from="payload.tenant")(lambda: None)
 
-    assert task.options(fairness_key_from=None, fairness_key="a").submission().fairness_key == "a"
+    assert task.options(fairness_key="a").submission().body() == {"type": "task", "payload": {}, "fairness_key": "a"}
     assert task.options(fairness_key_from=None).submission().body()["fairness_key"] == ""
 
 

@@ -171,6 +171,16 @@ def test_another_backend_removes_the_declared_options(orrery_client: orrery.Clie
 
 
 @needs_django_6
+def test_run_after_replaces_the_delay_of_a_backend(orrery_jobs: JobRecorder) -> None:
+    from django_project.tasks import refresh
+
+    start = datetime(2040, 1, 1, tzinfo=timezone.utc)
+    refresh.using(run_after=start).enqueue()
+
+    assert (orrery_jobs.enqueued[0].run_at, orrery_jobs.enqueued[0].delay) == (start, None)
+
+
+@needs_django_6
 def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.LogCaptureFixture) -> None:
     from django_project.tasks import parse
 

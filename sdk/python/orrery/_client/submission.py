@@ -55,6 +55,10 @@ class Submission(SubmissionOptions, Generic[R]):
             elif not name.startswith("_"):
                 body[name] = format_duration(value) if name in DURATION_FIELDS else to_json_value(value)
 
+        # A hook or the caller may have set `without` after the submission took the task's options.
+        for name in without.turned_off(body).intersection(self._declared_options) - {*(self._task_overrides or ())}:
+            body.pop(name, None)
+
         # A submission by name cannot know its task's options, so unique=False counts as a removal.
         refuses_unique = self.unique is False and self._task_overrides is None
         if removed := without.removed(["unique"] if refuses_unique else self._declared_options, body):

@@ -62,7 +62,8 @@ class Task(Generic[P, R]):
         """Returns a copy of the task with other job options.
 
         It accepts the keyword arguments of Submission. Each replaces the task's option of the
-        same name, and None removes that option. You can replace but not remove timeout, lease,
+        same name, and None removes that option. run_at also replaces delay, and ordering_key
+        replaces ordering_key_from. You can replace but not remove timeout, lease,
         retention, secrets, metadata, expires_in and resources; enqueue() would raise ValueError.
         To run one job without the task's resources, ask for none, as in resources={"gpu": 0}.
 
