@@ -3,12 +3,29 @@
 // task's values. See docs/reference/agent-protocol.md.
 
 import { requestBody, toMilliseconds } from "./encode.js";
-import { snakeCase } from "./names.js";
+import { camelCase, snakeCase } from "./names.js";
 import type { Duration } from "./scalars.js";
 import type { Submission } from "./types.js";
 
+/** The fields of a submission that describe one job, and that a task therefore cannot declare. */
+type FieldOfOneJob =
+	| "type"
+	| "payload"
+	| "payloadBytes"
+	| "runAt"
+	| "expiresAt"
+	| "correlationId"
+	| "traceparent"
+	| "idempotencyKey"
+	| "dependsOn"
+	| "batch"
+	| "without";
+
+type Option = Exclude<keyof Submission, FieldOfOneJob>;
+type Options = Partial<Pick<Submission, Option>>;
+
 /** The options that a task can declare, and their bits in a dispatch's `unset`. */
-const optionBits = {
+const optionBits: Record<Option, number> = {
 	queue: 1,
 	priority: 2,
 	maxAttempts: 4,
@@ -34,10 +51,7 @@ const optionBits = {
 	collect: 1048576,
 	resources: 4194304,
 	delay: 0, // too late for a job that has been dispatched
-} as const;
-
-type Option = keyof typeof optionBits;
-type Options = Partial<Pick<Submission, Option>>;
+};
 
 /** The options that an agent supplies for one job type. */
 export interface DeclaredOptions {
@@ -130,13 +144,26 @@ export function helloDeclarations(declared: ReadonlyMap<string, DeclaredOptions>
 
 /** Reports whether a job's `without` names an option. */
 export function isTurnedOff(option: string, { without }: Pick<Submission, "without">): boolean {
+	if (typeof without === "string") {
+		throw new TypeError(`without must be an array of options; write [${JSON.stringify(without)}]`);
+	}
 	const name = removableAs[option];
-	return name !== undefined && (without?.includes(name) ?? false);
+	return name !== undefined && (without ?? []).some((listed) => removableAs[camelCase(listed)] === name);
 }
 
-/** Adds the task's options that a job lacks to its `without`, so that the cluster does not restore them. */
-export function keepRemovals(job: Submission, defaults: Options): void {
+/**
+ * Makes a job's options and its `without` agree after the hooks have run. It deletes the task's options that the job
+ * lists, and lists those that the job lacks, so that the cluster does not restore them.
+ */
+export function keepRemovals(job: Submission, defaults: Options, overrides: Options): void {
 	for (const option of Object.keys(defaults) as Option[]) {
+		if (isTurnedOff(option, job)) {
+			if (overrides[option] === undefined) {
+				delete job[option];
+			}
+			continue;
+		}
+
 		const name = removableAs[option];
 		const isReplaced = name && replacements[name].some((field) => (job[field] ?? null) !== null);
 		if (name && !isReplaced && isSet(defaults, option)) {

@@ -102,7 +102,8 @@ function encodeObject(value: object, kind: string): string {
 			checkIsJobType(field);
 		}
 
-		const json = encode(field, kinds[name]!);
+		const listsOptions = name === "without" && Array.isArray(field);
+		const json = encode(listsOptions ? field.map(snakeCase) : field, kinds[name]!);
 		if (json !== undefined) {
 			fields.push(`"${snakeCase(name)}":${json}`);
 		}

@@ -103,7 +103,7 @@ export function createTask(
 
 			const submission = runHooks({ ...jobOptions, type, payload: decode() });
 			// A hook can send the job to another task.
-			keepRemovals(submission, submission.type === type ? defaults : {});
+			keepRemovals(submission, submission.type === type ? defaults : {}, overrides);
 			return submission;
 		},
 		returns: <R>() => task as Task<unknown, R>,

@@ -120,6 +120,27 @@ it("turns off an option that a hook has removed", async () => {
 	assert.deepEqual((await app.task<void>("hooked").submission()).without, ["unique"]);
 });
 
+it("turns off an option that a hook has listed in without", async () => {
+	const app = new App();
+	app.onEnqueue((job) => {
+		job.without = ["unique"];
+	});
+	const hooked = app.task<void>("hooked", { unique: true });
+
+	assert.equal((await hooked.submission()).unique, undefined);
+	assert.deepEqual((await hooked.submission(undefined, { unique: { by: ["/id"] } })).unique, { by: ["/id"] });
+});
+
+it("accepts each name of the ordering key in without", async () => {
+	for (const name of ["orderingKey", "orderingKeyFrom", "ordering_key", "ordering_key_from"]) {
+		const without = [name, "unique"];
+		const own = await client.submit(await sync.submission({ customer: 7 }, { without }));
+		const byName = await client.submit({ type: "sync", payload: { customer: 7 }, without });
+		assert.deepEqual([own.orderingKey, byName.orderingKey], [undefined, undefined], name);
+	}
+	await assert.rejects(sync.submission({ customer: 7 }, untyped({ without: "unique" })), /must be an array/);
+});
+
 it("lets a test await a child without its task's unique option", async () => {
 	const { outcome } = await runHandler((job) => job.invoke("sync", sync, payload, { job: plain }), null, {
 		children: [[sync, () => null]],
