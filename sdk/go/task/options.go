@@ -1,6 +1,7 @@
 package task
 
 import (
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -14,7 +15,7 @@ import (
 //
 // Except for Tags and Metadata, slices, maps and pointers are shared with the definition, so replace them
 // instead of modifying their contents. You can clear the task's Unique, Debounce, Collect, Delay or ordering
-// key. Clearing any other field that the task sets is an error, because the cluster would set it again.
+// key, as [Without] does. Clearing any other field that the task sets is an error, because the cluster would set it again.
 type Option func(*api.Submission)
 
 // Delay runs the job no earlier than d from now. If d is not positive, the job can run immediately.
@@ -70,6 +71,12 @@ func IdempotencyKey(key string) Option { return func(s *api.Submission) { s.Idem
 // Unique prevents duplicates. With the zero policy, an unfinished job with the same payload is a duplicate.
 func Unique(policy api.UniquePolicy) Option {
 	return func(s *api.Submission) { s.Unique = new(policy) }
+}
+
+// Without turns off the task's "unique", "debounce", "collect", "ordering_key" or "delay" for one job. It also turns
+// off an option that the task's agents declare, and that this definition lacks.
+func Without(options ...string) Option {
+	return func(s *api.Submission) { s.Without = slices.Concat(s.Without, options) }
 }
 
 // ScheduleOption sets a field of the schedule that [Definition.Schedule] stores, such as Overlap.
