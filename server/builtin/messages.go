@@ -9,6 +9,7 @@ import (
 	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"time"
@@ -125,14 +126,17 @@ type message struct {
 // delayFormats describes the JSON forms of a retryDelay in an error.
 const delayFormats = `a number of seconds or a duration such as "5m"`
 
-// retryDelay is a duration string or a number of seconds in JSON. The number may be quoted, because
-// handlers copy it from a Retry-After header.
+// retryDelay is a duration string or a number of seconds in JSON. It can also be a quoted number or an HTTP date,
+// because handlers copy it from a Retry-After header.
 type retryDelay job.Duration
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (d *retryDelay) UnmarshalJSON(b []byte) error {
+	text := bytes.Trim(b, `"`)
 	var seconds float64
-	if json.Unmarshal(bytes.Trim(b, `"`), &seconds) != nil {
+	if date, err := http.ParseTime(string(text)); err == nil {
+		seconds = time.Until(date).Seconds()
+	} else if json.Unmarshal(text, &seconds) != nil {
 		return json.Unmarshal(b, (*job.Duration)(d))
 	}
 	*d = retryDelay(min(max(seconds, 0)*float64(job.Second), float64(job.MaxDuration)))

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -191,6 +192,15 @@ func TestWorkerSnoozesJob(t *testing.T) {
 		if got := o.Error.Kind + ": " + o.Error.Message; got != want {
 			t.Errorf("%s: got the reason %q, want %q", fields, got, want)
 		}
+	}
+}
+
+func TestWorkerSnoozesJobUntilHTTPDate(t *testing.T) {
+	t.Parallel()
+	date := time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)
+	o := setupShellWorker(t).runShell(`send '{"snooze":"` + date + `",'$id'}'`)
+	if delay := time.Duration(o.SnoozeMillis) * time.Millisecond; o.Outcome != "snoozed" || delay < 50*time.Minute || delay > time.Hour {
+		t.Errorf("got %s for %v, want snoozed for about an hour", o.Outcome, delay)
 	}
 }
 
