@@ -38,6 +38,7 @@ updates:
       - /examples/fastapi
       - /examples/media-pipeline
       - /examples/multi-tenant
+      - /scripts/bench/resources
       - /scripts/integration/applications/airflow
       - /scripts/integration/applications/celery
       - /scripts/integration/applications/wagtail
