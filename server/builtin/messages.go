@@ -139,8 +139,19 @@ func (d *retryDelay) UnmarshalJSON(b []byte) error {
 	} else if json.Unmarshal(text, &seconds) != nil {
 		return json.Unmarshal(b, (*job.Duration)(d))
 	}
+	if len(text) < len(b) {
+		seconds = max(seconds, 0.001) // a header's value must not look like an unset field
+	}
 	*d = retryDelay(min(max(seconds, 0)*float64(job.Second), float64(job.MaxDuration)))
 	return nil
+}
+
+// dropZeroSnooze unsets a snooze of zero unless it is the whole message. Many encoders write an unset number as 0,
+// and such a snooze would repeat the job forever.
+func (m *message) dropZeroSnooze() {
+	if m.Snooze != nil && *m.Snooze == 0 && (m.Result != nil || m.Error != nil || m.Types != nil || m.isReport()) {
+		m.Snooze = nil
+	}
 }
 
 var (
@@ -196,6 +207,7 @@ func decodeMessage(b []byte) (message, error) {
 	if err := jsonv2.Unmarshal(b, &m, jsonv2.RejectUnknownMembers(true), jsontext.AllowInvalidUTF8(true)); err != nil {
 		return message{}, describeJSONError(err)
 	}
+	m.dropZeroSnooze()
 	if !m.isReport() && !m.isFinal() && m.Types == nil {
 		return message{}, errors.New(`the object has no "result" or "error"`)
 	}

@@ -142,6 +142,7 @@ func (o jsonObject) message() message {
 	if wantsSnooze && msg.Snooze == nil {
 		msg.Error = new(`"snooze" must be ` + delayFormats)
 	}
+	msg.dropZeroSnooze()
 	return msg
 }
 

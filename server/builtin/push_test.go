@@ -152,6 +152,9 @@ func TestPushResponses(t *testing.T) {
 		{429, "Retry-After:90", `{"snooze":1.5,"error":"quota of hunter5","kind":"mail"}`, "mail for 1.5s", "quota of ***"},
 		{503, "", `{"snooze":60}`, "snoozed for 1m0s", ""},
 		{200, "", `{"result":1,"snooze":false}`, "completed 1", ""},
+		{200, "", `{"result":1,"snooze":0}`, "completed 1", ""},
+		{200, "", `{"result":null,"error":"jammed","snooze":0}`, "failed error", "jammed"},
+		{200, "", `{"result":null,"snooze":"0"}`, "snoozed for 1ms", ""},
 		{200, "", `{"result":null,"snooze":"soon"}`, "failed error", "number of seconds"},
 		{200, "", `{"Result":null,"Snooze":60}`, noResult, ""},
 

@@ -195,6 +195,16 @@ func TestWorkerSnoozesJob(t *testing.T) {
 	}
 }
 
+func TestZeroSnoozeDoesNotRepeatFinishedWork(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	for fields, want := range map[string]string{`"result":1,`: "completed", `"error":"jammed",`: "failed", ``: "snoozed"} {
+		if o := n.runShell(`send '{` + fields + `"snooze":0,'$id'}'`); string(o.Outcome) != want {
+			t.Errorf("%s: got %s, want %s", fields, o.Outcome, want)
+		}
+	}
+}
+
 func TestWorkerSnoozesJobUntilHTTPDate(t *testing.T) {
 	t.Parallel()
 	date := time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)
