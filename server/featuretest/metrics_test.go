@@ -91,6 +91,9 @@ func TestMetricsDocument(t *testing.T) {
 // generateMetricActivity runs a job on the node, so that its metrics have series.
 func generateMetricActivity(t *testing.T, sim *simtest.Cluster) {
 	t.Helper()
+	sim.StartAgent(agent.Config{Queues: []string{"gpu"}, Resources: []agent.Resource{{Name: "gpu", Units: 4}}}, func(a *agent.Agent) {
+		agent.Handle(a, "train", func(context.Context, *agent.Job[any]) (any, error) { return 0, nil })
+	})
 	a := sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
 		agent.Handle(a, "fail", func(context.Context, *agent.Job[struct{}]) (string, error) { return "", errors.New("on purpose") })
 	})
