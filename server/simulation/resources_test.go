@@ -21,8 +21,8 @@ import (
 const (
 	gpuAgents, gpusPerAgent = 3, 4
 	// maxOvertakers bounds the later jobs that start before a wide one. A hold lasts as long as one job, unless its
-	// agent's attempts must outlast a lease first. Without holds, nearly all later jobs would start first.
-	maxOvertakers = 100
+	// agent's attempts must outlast a lease first. Without holds, it waits until a fault empties an agent.
+	maxOvertakers = 60
 )
 
 func (e *episode) startGPUAgent(id string) {
@@ -74,7 +74,9 @@ func TestResourcesThroughFaults(t *testing.T) {
 				}
 			}
 			checkCapacity(t, seed, jobs)
-			checkWideJobsStart(t, seed, jobs)
+			if e.schedulerMaxGroupBytes == 0 { // the order of jobs is promised only among the groups in memory
+				checkWideJobsStart(t, seed, jobs)
+			}
 			e.checkConvergence()
 		})
 	}
