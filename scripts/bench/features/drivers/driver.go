@@ -12,8 +12,8 @@ import (
 	"log"
 	"os"
 	"slices"
-	"strings"
 	"strconv"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
