@@ -109,10 +109,10 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	case m.Log != nil:
 		t.handleLog(a, m.Log, now, fx)
 	case m.StoreOutput != nil:
-		t.handleOutput(env, a, m.StoreOutput, fx)
-	case m.Checkpoint != nil && !t.followsDroppedOutput(env, m.Checkpoint.Job):
+		t.handleOutput(env, a, m.StoreOutput, now, fx)
+	case m.Checkpoint != nil && !t.followsDroppedOutput(m.Checkpoint.Job, now):
 		t.reportProposer.handleCheckpoint(a, m.Checkpoint, fx)
-	case m.Step != nil && !t.followsDroppedOutput(env, m.Step.Job):
+	case m.Step != nil && !t.followsDroppedOutput(m.Step.Job, now):
 		t.reportProposer.handleStep(a, m.Step, &t.outcomePolicy, fx)
 	case m.Twin != nil && isCurrentSession:
 		t.reportProposer.handleTwinReport(a, m.Twin, fx)

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -11,9 +12,13 @@ import (
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
+// droppedOutputWait is how long the leader waits for output that it has dropped. The wait must end, because the node
+// has nothing to resend if an earlier message has stored the same output.
+const droppedOutputWait = 3 * time.Second
+
 // handleOutput proposes an attempt's output. Proposals commit in order, so the output is stored before the step,
 // checkpoint or result that follows it.
-func (t *leaderTerm) handleOutput(env *wire.Envelope, a *agent, m *wire.StoreOutput, fx *deferredEffects) {
+func (t *leaderTerm) handleOutput(env *wire.Envelope, a *agent, m *wire.StoreOutput, now time.Duration, fx *deferredEffects) {
 	from := wire.Envelope{Session: env.Session, Node: env.Node, Agent: env.Agent}
 	att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence)
 	if att == nil {
@@ -21,9 +26,9 @@ func (t *leaderTerm) handleOutput(env *wire.Envelope, a *agent, m *wire.StoreOut
 		return
 	}
 
-	att.outputDroppedIn = ""
+	att.awaitsOutputUntil = 0
 	if !t.reportProposer.proposeOutput(from, t.reportProposer.activeRow(att), m, fx) {
-		att.outputDroppedIn = env.Session
+		att.awaitsOutputUntil = now + droppedOutputWait
 	}
 }
 
@@ -84,9 +89,7 @@ func ackOutput(m *wire.StoreOutput, stopped bool) wire.Message {
 
 // followsDroppedOutput reports whether a step, checkpoint or result must be dropped, because the output before it was.
 // Recording it would leave a permanent gap. The agent resends it, and its node then resends the output.
-//
-// The rule covers only the session that sent the output, because another node may not have that output.
-func (t *leaderTerm) followsDroppedOutput(env *wire.Envelope, id job.ID) bool {
+func (t *leaderTerm) followsDroppedOutput(id job.ID, now time.Duration) bool {
 	att := t.attempts.byJobID[id]
-	return att != nil && att.outputDroppedIn != "" && att.outputDroppedIn == env.Session
+	return att != nil && now < att.awaitsOutputUntil
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -36,6 +37,27 @@ func TestReportsWaitForDroppedOutput(t *testing.T) {
 		if j := h.wantJobState(id, job.Completed); !j.HasStoredOutput || j.Attempts[0].KeptOutputBytes != 8 {
 			t.Errorf("got output %t and %d kept bytes after the resend, want 8 stored and kept", j.HasStoredOutput, j.Attempts[0].KeptOutputBytes)
 		}
+	})
+}
+
+// If the leader drops a second copy of output that it is already storing, the node has nothing left to resend.
+func TestResultDoesNotWaitForeverForDroppedOutput(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{MaxPendingLogBytes: 300}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		id := h.submitJob(model.Spec{})
+		d := a.acceptOnlyDispatch()
+		output := storeOutputMessage(d)
+		result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
+
+		a.sendMessages(append(slices.Repeat([]wire.Message{output}, 10), result)...)
+		if j := h.getJob(id); !j.HasStoredOutput || !j.State.Active() {
+			t.Fatalf("got the state %s and output %t, want the first copy stored and the result dropped", j.State, j.HasStoredOutput)
+		}
+
+		h.advanceClock(droppedOutputWait)
+		a.sendMessages(result)
+		h.wantJobState(id, job.Completed)
 	})
 }
 

@@ -53,7 +53,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	case att.phase.finishingOrFinished(): // the response depends on the outcome that is being committed
 		att.duplicateResults = append(att.duplicateResults, duplicate)
 		return
-	case t.followsDroppedOutput(&from, res.Job):
+	case t.followsDroppedOutput(res.Job, now):
 		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result
