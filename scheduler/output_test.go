@@ -61,6 +61,28 @@ func TestResultDoesNotWaitForeverForDroppedOutput(t *testing.T) {
 	})
 }
 
+// A retry within the attempt would start from the checkpoint of the dispatch, and repeat the output since then.
+func TestStepThatCheckpointedItsOutputRetriesInNewAttempt(t *testing.T) {
+	t.Parallel()
+	for size, wantReplay := range map[int64]bool{0: false, 8: true} {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			h.submitJob(model.Spec{MaxAttempts: 2})
+			d := a.acceptOnlyDispatch()
+			a.sendMessages(wire.Message{Checkpoint: &wire.Checkpoint{Job: d.Job, Fence: d.Fence, Seq: 1, OutputBytes: &size}})
+			failure := &wire.Failure{Kind: "error"}
+			a.sendMessages(wire.Message{Step: &wire.Step{Job: d.Job, Fence: d.Fence, Name: "rows", Attempt: 1, Error: failure, OutputBytes: size}})
+
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			i := slices.IndexFunc(a.inbox, func(m wire.Message) bool { return m.StepAck != nil })
+			if ack := a.inbox[i].StepAck; ack.Replay != wantReplay {
+				t.Errorf("after %d bytes of output: got replay %t, want %t", size, ack.Replay, wantReplay)
+			}
+		})
+	}
+}
+
 func TestOnlyTheOwnerStoresOutput(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
