@@ -2,7 +2,6 @@ package agentconn
 
 import (
 	"context"
-	"slices"
 
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -71,6 +70,11 @@ func (s *session) sendRemainingOutput() {
 	for _, attempt := range s.listTrackedAttempts() {
 		keys = append(keys, attemptKey{attempt.Job, attempt.Fence})
 	}
+	s.sendUnstoredOutput(keys...)
+}
+
+// sendUnstoredOutput sends the unstored output of the given attempts, if any. s.upstreamMu must be held.
+func (s *session) sendUnstoredOutput(keys ...attemptKey) {
 	if msgs := s.unstoredOutputOf(keys...); len(msgs) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: msgs})
 	}
@@ -133,8 +137,8 @@ func (s *session) endRevokedOutput(attempts ...wire.AssignedAttempt) {
 		}
 
 		s.upstreamMu.Lock()
-		if msgs := s.unstoredOutputOf(key); len(msgs) > 0 && !s.closeSentToLeader {
-			s.sendToLeader(wire.Envelope{Messages: msgs})
+		if !s.closeSentToLeader {
+			s.sendUnstoredOutput(key)
 		}
 		s.upstreamMu.Unlock()
 		s.hub.jobOutputs.markAttemptEnded(key)
@@ -146,16 +150,16 @@ func (s *session) endRevokedOutput(attempts ...wire.AssignedAttempt) {
 //
 // It must run before maskSecrets, which keeps the state for masking raw bytes only for a confirmed attempt.
 func (s *session) verifyResentOutput(ctx context.Context, msgs []wire.Message) {
-	isOutput := func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job != 0 }
-	if s.hub.cfg.RunsAttempt == nil || !slices.ContainsFunc(msgs, isOutput) {
+	if s.hub.cfg.RunsAttempt == nil {
 		return
 	}
 
 	for i := range msgs {
-		if !isOutput(msgs[i]) {
+		chunk := msgs[i].Chunk
+		if chunk == nil || chunk.Job == 0 {
 			continue
 		}
-		key := attemptKey{msgs[i].Chunk.Job, msgs[i].Chunk.Fence}
+		key := attemptKey{chunk.Job, chunk.Fence}
 		s.mu.Lock()
 		needsCheck := s.welcomeSent && s.attempts.states[key] == attemptResultPending && !s.attempts.isAssigned(key)
 		s.mu.Unlock()
