@@ -63,3 +63,13 @@ def test_continuation_keeps_all_output() -> None:
             job.continue_as_new(job.payload + 1)
 
     assert run_handler(count, 1).output == [1, 2, 3]
+
+
+def test_none_is_not_output() -> None:
+    """A node ignores null, so counting its bytes would leave a gap."""
+
+    def stream(job: orrery.BlockingJob) -> None:
+        for token in ("a", None, "", 0):
+            job.send(token)
+
+    assert run_handler(stream, None).output == ["a", "", 0]

@@ -53,7 +53,8 @@ class OfflineBackend(Backend):
                 self.checkpoint = data
                 self.keep_output()
             case "send", chunk:
-                self.output.append(_decode_chunk(chunk))
+                if chunk.length:
+                    self.output.append(_decode_chunk(chunk))
             case ("read_input",):
                 parts, self.input = self.input, []
                 return parts
