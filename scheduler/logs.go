@@ -224,13 +224,18 @@ func (rp *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelop
 			obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
 		return false
 	}
-	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{
+	fx.sendToSession(from, resendRequest(att))
+	return true
+}
+
+// resendRequest returns a message that makes the agent resend an attempt's missing log lines, and then its result.
+func resendRequest(att *attempt) wire.Message {
+	return wire.Message{LogAck: &wire.LogAck{
 		Job:             att.jobID,
 		Fence:           att.fence,
 		AckedThroughSeq: att.acceptedLogSeq,
 		Resend:          true,
-	}})
-	return true
+	}}
 }
 
 // logLinesAfter returns the lines whose sequence numbers are greater than "last", and their total

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -75,6 +76,7 @@ func (rp *reportProposer) proposeOutput(from wire.Envelope, row *model.Job, m *w
 		if err == nil { // otherwise the disk is full, and readers see a gap unless the node can resend in time
 			fx.sendToSession(from, ackOutput(m, m.Stop || r.Err != nil))
 		}
+		rp.requestDroppedResults(fx)
 	})
 	return true
 }
@@ -92,4 +94,27 @@ func ackOutput(m *wire.StoreOutput, stopped bool) wire.Message {
 func (t *leaderTerm) followsDroppedOutput(id job.ID, now time.Duration) bool {
 	att := t.attempts.byJobID[id]
 	return att != nil && now < att.awaitsOutputUntil
+}
+
+// droppedResult is a result that the leader dropped with the output before it.
+type droppedResult struct {
+	att  *attempt
+	from wire.Envelope
+}
+
+// noteDroppedResult arranges for requestDroppedResults to ask for an attempt's result again.
+func (rp *reportProposer) noteDroppedResult(att *attempt, from wire.Envelope) {
+	if !slices.ContainsFunc(rp.droppedResults, func(r droppedResult) bool { return r.att == att }) {
+		rp.droppedResults = append(rp.droppedResults, droppedResult{att: att, from: from})
+	}
+}
+
+// requestDroppedResults asks for the dropped results, now that memory is free. Agents resend a step or checkpoint
+// after a second, but a result only after two heartbeat intervals.
+func (rp *reportProposer) requestDroppedResults(fx *deferredEffects) {
+	for _, r := range rp.droppedResults {
+		r.att.awaitsOutputUntil = 0 // any unstored output precedes the resent result
+		fx.sendToSession(r.from, resendRequest(r.att))
+	}
+	rp.droppedResults = nil
 }

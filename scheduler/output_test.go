@@ -41,21 +41,44 @@ func TestReportsWaitForDroppedOutput(t *testing.T) {
 }
 
 // If the leader drops a second copy of output that it is already storing, the node has nothing left to resend.
-func TestResultDoesNotWaitForeverForDroppedOutput(t *testing.T) {
+func TestCheckpointDoesNotWaitForeverForDroppedOutput(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{MaxPendingLogBytes: 300}, func(h *harness) {
 		a := h.connectAgent("a", 1)
 		id := h.submitJob(model.Spec{})
 		d := a.acceptOnlyDispatch()
 		output := storeOutputMessage(d)
-		result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
+		checkpoint := wire.Message{Checkpoint: &wire.Checkpoint{Job: d.Job, Fence: d.Fence, Seq: 1}}
 
-		a.sendMessages(append(slices.Repeat([]wire.Message{output}, 10), result)...)
-		if j := h.getJob(id); !j.HasStoredOutput || !j.State.Active() {
-			t.Fatalf("got the state %s and output %t, want the first copy stored and the result dropped", j.State, j.HasStoredOutput)
+		a.sendMessages(append(slices.Repeat([]wire.Message{output}, 10), checkpoint)...)
+		if j := h.getJob(id); !j.HasStoredOutput || j.Checkpoint != nil {
+			t.Fatalf("got output %t and the checkpoint %v, want the first copy stored and the checkpoint dropped", j.HasStoredOutput, j.Checkpoint)
 		}
 
 		h.advanceClock(droppedOutputWait)
+		a.sendMessages(checkpoint)
+		if h.getJob(id).Checkpoint == nil {
+			t.Error("the resent checkpoint was dropped too")
+		}
+	})
+}
+
+// An agent would otherwise resend the result only after two heartbeat intervals.
+func TestDroppedResultIsRequestedOnceOutputIsStored(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{MaxPendingLogBytes: 300}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		id := h.submitJob(model.Spec{})
+		d := a.acceptOnlyDispatch()
+		result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
+		a.sendMessages(append(slices.Repeat([]wire.Message{storeOutputMessage(d)}, 10), result)...)
+
+		h.mu.Lock()
+		isRequested := slices.ContainsFunc(a.inbox, func(m wire.Message) bool { return m.LogAck != nil && m.LogAck.Resend })
+		h.mu.Unlock()
+		if !isRequested {
+			t.Fatal("the leader did not request the result again")
+		}
 		a.sendMessages(result)
 		h.wantJobState(id, job.Completed)
 	})

@@ -18,6 +18,8 @@ import (
 // is dropped, and the agent resends it later.
 type reportProposer struct {
 	usedBytes, maxBytes int
+	// droppedResults lists the results that followed dropped output, until requestDroppedResults runs.
+	droppedResults []droppedResult
 
 	attempts               *attemptTable
 	store                  reportStore

@@ -54,6 +54,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		att.duplicateResults = append(att.duplicateResults, duplicate)
 		return
 	case t.followsDroppedOutput(res.Job, now):
+		t.reportProposer.noteDroppedResult(att, from)
 		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result
