@@ -142,6 +142,22 @@ export async function a_finished_job_shows_its_output_as_text(t) {
   assert.equal(await output.locator("img").count(), 0);
 }
 
+/** @param {Tools} t */
+export async function an_attempt_without_an_output_size_shows_its_output(t) {
+  const { page, api, visit } = t;
+  // An attempt that outlasts its grace period has no output size either.
+  const leave = await connectAgent(t, "stuck", (_, reply) => {
+    reply("chunk", { data: "last words" });
+    reply("result", { outcome: "timed_out" });
+  });
+  const { id, attempts } = await api("POST", "/v1/jobs?wait=50s", { type: "stuck", max_attempts: 1 });
+  leave();
+  assert.equal(attempts[0].outcome, "timed_out");
+
+  await visit(`jobs/${id}`);
+  await page.locator('pre[aria-label="Output"]').getByText("last words").waitFor();
+}
+
 /**
  * Handles jobs of type "saga". The first shipment fails and is refunded. A later one waits in a race.
  * @param {Tools} t

@@ -121,11 +121,12 @@ export function applyStreamParts(state, parts) {
 }
 
 /**
- * Reports whether a finished job may have output. A lost attempt has not reported the size of its output.
+ * Reports whether a finished job may have output. An attempt that the cluster ended has no output size.
  * @param {Api<"Job">} job
  */
 const mayHaveOutput = (job) =>
-  !job.trimmed && job.attempts?.some((a) => a.output_size || a.output_kept || a.outcome === "lost");
+  !job.trimmed &&
+  job.attempts?.some((a) => a.output_size || a.output_kept || /^(lost|cancelled|timed_out)$/.test(a.outcome ?? ""));
 
 /**
  * Loads the log of one attempt, or follows a job's log and output live.
