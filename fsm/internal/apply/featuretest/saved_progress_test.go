@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// The tests in this file check the table "Steps and job policies" in docs/guides/durable-steps.md.
+// The tests in this file check the table "Steps and job policies" in docs/reference/step-cases.md.
 // The rows about limits and placement are checked in the scheduler package.
 
 // halfFinishedCase is one way for a job to save progress and then end its attempt.
