@@ -87,6 +87,9 @@ func specWithDeclared(j *model.Job, declared *model.Template, taken model.Option
 	spec.Unset = 0
 	spec.KeyExpressions = slices.Clip(spec.KeyExpressions)
 	model.ApplyDefaults(model.DefaultsOf(&declared.Spec, taken.Fields()), spec, taken.Fields())
+	// ApplyDefaults gives an ordering key to any job without one, but only orderEarlyJob may do so here.
+	spec.OrderingKey = j.OrderingKey
+	spec.OrderingKeyFrom = j.OrderingKeyFrom
 
 	spec.Retention = cmp.Or(declared.Retention, spec.Retention)
 	if len(declared.Secrets) > 0 {

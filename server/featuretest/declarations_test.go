@@ -262,13 +262,22 @@ func TestDeclaredSecretsStayInTheDeclaredQueue(t *testing.T) {
 }
 
 func TestTickThatPrecedesItsWorkerRunsUnordered(t *testing.T) {
-	runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
-		d.raw.want(http.MethodPut, "/v1/schedules/s", `{"expressions":["@yearly"],"template":{"type":"ledger"}}`, http.StatusCreated, "")
-		d.raw.want(http.MethodPost, "/v1/schedules/s/run", `{}`, http.StatusCreated, "")
-		d.deploy("worker", api.Submission{Type: "ledger", OrderingKey: "account"})
-		d.raw.want(http.MethodPost, "/v1/types/ledger/resume", "", http.StatusOK, "")
+	for name, task := range map[string]api.Submission{
+		"only a key":                   {Type: "ledger", OrderingKey: "account"},
+		"with another option":          {Type: "ledger", OrderingKey: "account", MaxAttempts: 2},
+		"a key that is not computable": {Type: "ledger", OrderingKeyFrom: "payload.account", MaxAttempts: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
+				d.raw.want(http.MethodPut, "/v1/schedules/s", `{"expressions":["@yearly"],"template":{"type":"ledger"}}`, http.StatusCreated, "")
+				d.raw.want(http.MethodPost, "/v1/schedules/s/run", `{}`, http.StatusCreated, "")
+				d.deploy("worker", task)
+				d.raw.want(http.MethodPost, "/v1/types/ledger/resume", "", http.StatusOK, "")
 
-		time.Sleep(10 * time.Second)
-		d.raw.want(http.MethodGet, "/v1/jobs?state=completed", "", http.StatusOK, `"warning":`)
-	})
+				time.Sleep(10 * time.Second)
+				d.raw.want(http.MethodGet, "/v1/jobs?state=completed", "", http.StatusOK, `"warning":`)
+				d.raw.want(http.MethodGet, "/v1/jobs?ordering_key=account", "", http.StatusOK, `"jobs":[]`)
+			})
+		})
+	}
 }
