@@ -38,6 +38,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"output":     {replaceOutputFromStep, stopOutputAtRawBytes},
 	"pauses":     {keepLongerPause, drainDuringTimedCordon},
 	"pins":       {retryPinnedJobFromFirstStep},
+	"rates":      {resumeUnderRateLimit, payRateForNewStarts},
 	"resources":  {takeResourcesFromEverySource},
 	"runs":       {signalOneWait, delayRetryOfCall, retryRejectedEvents},
 	"sagas":      {rollBackFailedSaga, rollBackCancelledSaga, resumeStoppedRollback, decideSaga, continueAfterRollback, keepKeysForChild},

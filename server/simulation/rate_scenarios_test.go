@@ -3,18 +3,12 @@ package simulation
 import (
 	"context"
 	"errors"
-	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
-
-func TestRateScenarios(t *testing.T) {
-	t.Parallel()
-	runCheckedScenarios(t, resumeUnderRateLimit, payRateForNewStarts)
-}
 
 func onceAnHour(key string) jsonObject {
 	return jsonObject{"rate": []job.Rate{{Key: key, N: 1, Per: job.Hour}}}
