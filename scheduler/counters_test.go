@@ -85,7 +85,7 @@ func (h *harness) checkUnitCounters(a *agent) {
 	var want agentUnits
 	for _, att := range a.attempts {
 		if att.units != nil && !att.slotFreed {
-			want.addUsed(att.constraints.resources, 1)
+			want.used = addUnits(want.used, att.constraints.resources, 1)
 		}
 	}
 	if !maps.Equal(a.units.used.Map(), want.used.Map()) {

@@ -73,6 +73,14 @@ func (a *agent) describeBusyResources(id job.ID, needs job.Resources) string {
 	return ""
 }
 
+// heldUnits returns how many units of a resource the holds need in all.
+func heldUnits(holds []resourceHold, name string) (units int) {
+	for _, hold := range holds {
+		units += hold.needs.Units(name)
+	}
+	return units
+}
+
 // tightestFit returns the agent on which a job leaves the fewest units over.
 func tightestFit(free []*agent, needs job.Resources) *agent {
 	best := free[0]

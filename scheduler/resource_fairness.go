@@ -2,9 +2,8 @@ package scheduler
 
 import (
 	"cmp"
+	"slices"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 // A job with resources counts toward its tenant and its queue with its largest share of its agent. A tenant's jobs
@@ -100,23 +99,18 @@ func (c *agentClass) sharesAgentWith(other *agentClass) bool {
 	return false
 }
 
-// nextQueueAmong returns the queue that an agent should serve next, given the result of collectResourceHeads. The
-// agent must be in the pool of one of those groups.
-func (qs *queueShares) nextQueueAmong(a *agent, heads []*readyGroup) model.Key {
-	if queue := heads[0].key.queue; queue == heads[len(heads)-1].key.queue {
-		return queue
-	}
-
+// nextLineFor returns the index of the line that an agent should serve next. The agent must be in the pool of one
+// of the lines' groups.
+func (qs *queueShares) nextLineFor(a *agent, lines []queueLine) int {
 	contest := qs.newContest(a)
-	var entered *readyGroup
-	for _, g := range heads {
-		isFirstOfQueue := entered == nil || entered.key.queue != g.key.queue
-		if isFirstOfQueue && g.resourcePool().members[a] != nil {
-			contest.enter(g)
-			entered = g
+	for _, line := range lines {
+		if i := slices.IndexFunc(line, func(g *readyGroup) bool { return g.resourcePool().members[a] != nil }); i >= 0 {
+			contest.enter(line[i])
 		}
 	}
-	return contest.winner().key.queue
+
+	queue := contest.winner().key.queue
+	return slices.IndexFunc(lines, func(line queueLine) bool { return line[0].key.queue == queue })
 }
 
 // nextGroupAgainst returns g, which needs resources, unless a group without resources should get the agent's slot.

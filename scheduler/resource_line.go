@@ -103,6 +103,7 @@ func (rl *resourceLine) isLoading() bool {
 func (rl *resourceLine) dropHolds() {
 	for _, a := range rl.heldAgents {
 		a.units.holds = a.units.holds[:0]
+		a.units.held = a.units.held[:0]
 	}
 	clear(rl.heldAgents)
 	rl.heldAgents = rl.heldAgents[:0]
@@ -114,6 +115,7 @@ func (rl *resourceLine) hold(a *agent, g *readyGroup) {
 	}
 	first, _ := g.jobWindow.Head()
 	a.units.holds = append(a.units.holds, resourceHold{job: first.ID, needs: g.constraints.resources})
+	a.units.held = addUnits(a.units.held, g.constraints.resources, 1)
 }
 
 // lineUpForResources places the holds of the jobs that are ahead of the first one that fits, and returns that
@@ -127,15 +129,19 @@ func (mt *dispatchMatcher) lineUpForResources() *readyGroup {
 	}
 
 	rl.dropHolds()
-	heads := mt.collectResourceHeads()
-	for len(heads) > 0 {
-		i, a, fits := mt.nextInLine(heads)
-		g := heads[i]
+	lines := splitByQueue(mt.collectResourceHeads())
+	for len(lines) > 0 {
+		i, a, fits := mt.nextInLine(lines)
+		g := lines[i][0]
 		if fits {
 			return mt.shares.nextGroupAgainst(a, g)
 		}
+
 		rl.hold(a, g)
-		heads = slices.Delete(heads, i, i+1)
+		lines[i] = lines[i][1:]
+		if len(lines[i]) == 0 {
+			lines = slices.Delete(lines, i, i+1)
+		}
 	}
 	rl.finishLineUp()
 	return nil
@@ -168,26 +174,45 @@ func (mt *dispatchMatcher) collectResourceHeads() []*readyGroup {
 	return rl.heads
 }
 
-// nextInLine returns the index of the group in heads that goes next, and the result of findAgent for it. That is
-// the first group of some queue.
-func (mt *dispatchMatcher) nextInLine(heads []*readyGroup) (next int, a *agent, fits bool) {
+// queueLine lists the next groups of one queue's pools, in their order in that queue. It is never empty.
+type queueLine []*readyGroup
+
+// splitByQueue splits the result of collectResourceHeads.
+func splitByQueue(heads []*readyGroup) (lines []queueLine) {
+	start := 0
 	for i, g := range heads {
-		startsQueue := i > 0 && g.key.queue != heads[i-1].key.queue
-		if startsQueue && g.firstJob().Before(heads[next].firstJob()) {
+		if i+1 == len(heads) || heads[i+1].key.queue != g.key.queue {
+			lines = append(lines, heads[start:i+1])
+			start = i + 1
+		}
+	}
+	return lines
+}
+
+// nextInLine returns the index of the line whose first group goes next, and the result of findAgent for that group.
+func (mt *dispatchMatcher) nextInLine(lines []queueLine) (next int, a *agent, fits bool) {
+	for i, line := range lines {
+		if line[0].firstJob().Before(lines[next][0].firstJob()) {
 			next = i
 		}
 	}
 
-	a, fits = heads[next].findAgent(nil)
+	a, fits = lines[next][0].findAgent(nil)
 	for range maxGroupRedirects {
-		// The agent may owe its units to another queue. That queue's first job goes first even if it runs elsewhere,
-		// because the queue's later jobs must not overtake it.
-		queue := mt.shares.nextQueueAmong(a, heads)
-		if queue == heads[next].key.queue {
+		// If earlier holds leave nothing over, the order of further ones does not matter. Comparing the queues for
+		// each of them would be slow, because there can be as many pools as jobs.
+		if len(lines) == 1 || a.isFullyHeld(lines[next][0].constraints.resources) {
 			break
 		}
-		next = slices.IndexFunc(heads, func(g *readyGroup) bool { return g.key.queue == queue })
-		a, fits = heads[next].findAgent(nil)
+
+		// The agent may owe its units to another queue. That queue's first job goes first even if it runs elsewhere,
+		// because the queue's later jobs must not overtake it.
+		owed := mt.shares.nextLineFor(a, lines)
+		if owed == next {
+			break
+		}
+		next = owed
+		a, fits = lines[next][0].findAgent(nil)
 	}
 	return next, a, fits
 }

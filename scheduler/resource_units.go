@@ -35,6 +35,8 @@ type agentUnits struct {
 	used job.Resources
 	// holds lists the waiting jobs for which units are kept, in their order in line.
 	holds []resourceHold
+	// held is the sum of the holds' needs, whether or not those units are free yet.
+	held job.Resources
 	// couldStartJob is the result of canStartJob when the agent's availability was last updated.
 	couldStartJob bool
 }
@@ -45,27 +47,21 @@ type resourceHold struct {
 	needs job.Resources
 }
 
-func (u *agentUnits) addUsed(needs job.Resources, sign int) {
+// addUnits adds needs to total, or subtracts them if sign is -1. The result is unsorted, and may reuse total's memory.
+func addUnits(total, needs job.Resources, sign int) job.Resources {
 	for _, need := range needs {
-		i := slices.IndexFunc(u.used, func(r job.Resource) bool { return r.Name == need.Name })
+		i := slices.IndexFunc(total, func(r job.Resource) bool { return r.Name == need.Name })
 		if i < 0 {
-			i = len(u.used)
-			u.used = append(u.used, job.Resource{Name: need.Name})
+			i = len(total)
+			total = append(total, job.Resource{Name: need.Name})
 		}
 
-		u.used[i].Units += sign * need.Units
-		if u.used[i].Units == 0 {
-			u.used = slices.Delete(u.used, i, i+1)
+		total[i].Units += sign * need.Units
+		if total[i].Units == 0 {
+			total = slices.Delete(total, i, i+1)
 		}
 	}
-}
-
-// heldUnits returns how many units of a resource the holds need in all, whether or not those are free yet.
-func heldUnits(holds []resourceHold, name string) (units int) {
-	for _, hold := range holds {
-		units += hold.needs.Units(name)
-	}
-	return units
+	return total
 }
 
 func (a *agent) hasResources() bool { return len(a.registration.Resources) > 0 }
@@ -78,13 +74,22 @@ func (a *agent) freeUnits(name string) int {
 	return a.registration.Resources.Units(name) - a.units.used.Units(name)
 }
 
+// unheldUnits returns how many free units the holds leave over. It is negative if they lack some.
+func (a *agent) unheldUnits(name string) int { return a.freeUnits(name) - a.units.held.Units(name) }
+
+// isFullyHeld reports whether the agent has holds, and they leave nothing over of any resource in needs.
+func (a *agent) isFullyHeld(needs job.Resources) bool {
+	isLeftOver := func(need job.Resource) bool { return a.unheldUnits(need.Name) > 0 }
+	return len(a.units.holds) > 0 && !slices.ContainsFunc(needs, isLeftOver)
+}
+
 // resourceFit measures how well a job's needs fit the units that an agent's attempts and holds leave over. Both
 // fields are sums over the resources, in multiples of the job's needs.
 type resourceFit struct{ missing, spare float64 }
 
 func (a *agent) fitOf(needs job.Resources) (fit resourceFit) {
 	for _, need := range needs {
-		left := a.freeUnits(need.Name) - heldUnits(a.units.holds, need.Name) - need.Units
+		left := a.unheldUnits(need.Name) - need.Units
 		if left < 0 {
 			fit.missing -= float64(left) / float64(need.Units)
 		} else {
@@ -139,7 +144,7 @@ func (rl *resourceLine) take(a *agent, c *dispatchConstraints) *unitClaim {
 	}
 
 	claim := &unitClaim{agent: a, constraints: c, share: a.largestShare(c.resources)}
-	a.units.addUsed(c.resources, 1)
+	a.units.used = addUnits(a.units.used, c.resources, 1)
 	c.tenant.addExtraLoad(claim.share-wholeShare, rl.clock.now())
 	return claim
 }
@@ -151,7 +156,8 @@ func (rl *resourceLine) release(claim *unitClaim, ranFor time.Duration) {
 	}
 
 	c := claim.constraints
-	claim.agent.units.addUsed(c.resources, -1)
+	units := &claim.agent.units
+	units.used = addUnits(units.used, c.resources, -1)
 	c.tenant.addExtraLoad(wholeShare-claim.share, rl.clock.now())
 	if pool := c.resourcePool; pool != nil && ranFor > 0 {
 		usage := time.Duration(ranFor.Seconds() * float64(claim.share) / wholeShare * float64(time.Second))
@@ -180,7 +186,7 @@ func (a *agent) resourceUsage() (usage []api.ResourceUsage) {
 			Name:  r.Name,
 			Units: r.Units,
 			Used:  min(a.units.used.Units(r.Name), r.Units), // a dispatch can briefly count as tentative and as an attempt
-			Held:  min(heldUnits(a.units.holds, r.Name), max(0, a.freeUnits(r.Name))),
+			Held:  min(a.units.held.Units(r.Name), max(0, a.freeUnits(r.Name))),
 		})
 	}
 	return usage

@@ -421,3 +421,48 @@ func BenchmarkMatchWithResources(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkLineUpOfDistinctNeeds lines up jobs that each ask for another amount of memory, and so have a pool each.
+func BenchmarkLineUpOfDistinctNeeds(b *testing.B) {
+	for _, jobs := range []int{500, 8000} {
+		b.Run(fmt.Sprintf("%d jobs", jobs), func(b *testing.B) {
+			m := newMatcherWithDistinctNeeds(jobs)
+			for b.Loop() {
+				m.lineUpForResources()
+			}
+		})
+	}
+}
+
+func newMatcherWithDistinctNeeds(jobs int) *dispatchMatcher {
+	memory := func(n int) job.Resources { return job.Resources{{Name: "memory_mb", Units: n}} }
+	m := newTestMatcher()
+	a := addDefaultAgent(m, "a", 32)
+	a.registration.Resources = memory(100_000)
+	m.placement.enableAgent(a)
+
+	for i := range jobs {
+		m.readyGroups.addJob(testJob(job.ID(i+1), model.Spec{Resources: memory(60_000 + i)}))
+	}
+	m.matchJobsToAgents(nil, 1000, 1)
+	return m
+}
+
+// The leader holds its lock during a line-up, and repeats it at least once a second.
+func TestLineUpOfDistinctNeedsIsNotQuadratic(t *testing.T) {
+	fastest := func(jobs int) time.Duration {
+		m := newMatcherWithDistinctNeeds(jobs)
+		best := time.Duration(math.MaxInt64)
+		for range 10 {
+			start := time.Now()
+			m.lineUpForResources()
+			best = min(best, time.Since(start))
+		}
+		return best
+	}
+
+	const factor = 32
+	if few, many := fastest(250), fastest(250*factor); many > few*factor*factor/2 {
+		t.Errorf("lining up %d times as many jobs took %v instead of %v", factor, many, few)
+	}
+}
