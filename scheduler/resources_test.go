@@ -201,6 +201,46 @@ func TestHoldEnds(t *testing.T) {
 	}
 }
 
+// A job loses its hold whenever its limit is full, so it must regain the hold before the limit admits a later job.
+func TestSharedLimitDoesNotStarveAWideJob(t *testing.T) {
+	t.Parallel()
+	for name, limited := range map[string]model.Spec{
+		"concurrency": {Concurrency: []job.Concurrency{{Key: "k", Limit: 6}}},
+		"rate":        {Rate: []job.Rate{{Key: "k", N: 2, Per: job.Second, Burst: 6}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runWithHarness(t, Config{}, func(h *harness) {
+				submit := func(units int) job.ID {
+					spec := limited
+					spec.Resources = gpus(units)
+					return h.submitJob(spec)
+				}
+				agents := []*gpuAgent{h.connectGPUAgent("a", 8, gpus(4)), h.connectGPUAgent("b", 8, gpus(4))}
+				for range 6 {
+					submit(1)
+				}
+				wide := submit(4)
+				for range 100 {
+					submit(1)
+				}
+
+				for round := range 20 {
+					a := agents[round%2]
+					if slices.Contains(a.start(), wide) {
+						return
+					}
+					if running := slices.Sorted(maps.Keys(a.running)); len(running) > 0 {
+						a.finish(running[0])
+					}
+					h.advanceClock(300 * time.Millisecond)
+				}
+				h.t.Error("the wide job has not started")
+			})
+		})
+	}
+}
+
 func TestHigherPriorityPassesAHold(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
