@@ -49,6 +49,8 @@ func TestResourcesInCommands(t *testing.T) {
 		sendRequest(t, sim, node, `PUT /v1/types/train {"defaults":{"resources":{"gpu":3}}}`)
 		sendRequest(t, sim, node, `POST /v1/schedules/nightly/run {}`)
 		want("type show train", "resources")
+		want("schedule create wide @yearly --type train --resource gpu=4")
+		want("schedule show wide", "resources", "gpu=4")
 		want("job ls --schedule nightly --json", `"resources":{"gpu":3}`)
 	})
 }

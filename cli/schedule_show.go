@@ -70,6 +70,7 @@ func (a *app) showSchedule(schedule *api.Schedule, next *api.NextTicks, ticks []
 		"overlap", schedule.Overlap,
 		"runs as", cmp.Or(schedule.RunAs, schedule.UpdatedBy),
 		"job", jobTemplateText(template),
+		"resources", template.Resources.String(),
 		"workflow", schedule.Workflow,
 		"input", string(schedule.Input),
 		"delay", output.DurationOrEmpty(template.Delay),
