@@ -38,7 +38,7 @@ func TestResourcesInCommands(t *testing.T) {
 		want("agent ls", "RESOURCES", "gpu 1/4 (3 held)")
 		want("agent show a", "gpu 1/4 (3 held)")
 		want("job show 2", "gpu=4")
-		want("job explain 2", "they are kept for this job", "add agents with these resources")
+		want("job explain 2", "they are held for this job", "add agents with these resources")
 		want("job explain 3", "the most is gpu=4", "has the resources gpu=8")
 		want("doctor", "1 job of type train in queue default cannot start because no connected agent has the resources gpu=8")
 

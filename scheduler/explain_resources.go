@@ -64,9 +64,9 @@ func (a *agent) describeBusyResources(id job.ID, needs job.Resources) string {
 		holder := slices.IndexFunc(ahead, func(h resourceHold) bool { return h.needs.Units(need.Name) > 0 })
 		switch {
 		case holder >= 0:
-			text += fmt.Sprintf("; they are kept for job %s, which is ahead and needs %s", ahead[holder].job, ahead[holder].needs)
+			text += fmt.Sprintf("; they are held for job %s, which is ahead and needs %s", ahead[holder].job, ahead[holder].needs)
 		case own >= 0:
-			text += "; they are kept for this job as they become free"
+			text += "; they are held for this job as they become free"
 		}
 		return text
 	}

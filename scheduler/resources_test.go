@@ -159,8 +159,8 @@ func TestWideJobHoldsUnits(t *testing.T) {
 			t.Parallel()
 			runWithHarness(t, Config{}, func(h *harness) {
 				a := h.holdAgent(wide)
-				h.wantExplained(a.wide, api.ReasonResourcesBusy, "agent a has 3 of 4 gpu free, and the job needs 4; they are kept for this job")
-				h.wantExplained(a.narrow, api.ReasonResourcesBusy, fmt.Sprintf("they are kept for job %d, which is ahead and needs gpu=4", a.wide))
+				h.wantExplained(a.wide, api.ReasonResourcesBusy, "agent a has 3 of 4 gpu free, and the job needs 4; they are held for this job")
+				h.wantExplained(a.narrow, api.ReasonResourcesBusy, fmt.Sprintf("they are held for job %d, which is ahead and needs gpu=4", a.wide))
 				load, _ := h.scheduler.AgentLoad("a")
 				if want := []api.ResourceUsage{{Name: "gpu", Units: 4, Used: 1, Held: 3}}; !slices.Equal(load.Resources, want) {
 					h.t.Errorf("the load has %+v, want %+v", load.Resources, want)
