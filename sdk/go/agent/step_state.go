@@ -38,10 +38,9 @@ type stepState struct {
 	unreached map[string]bool
 	// protected holds the outcomes that no new step may bypass: the first Dispatch.SuspendedAfter ones, or the
 	// whole history if the code has changed.
-	protected []wire.CompletedStep
-	sagas     sagaState
-	// lastEarlierSuccess is the last function step to be called among those that succeeded in earlier attempts, or nil.
-	lastEarlierSuccess *wire.CompletedStep
+	protected     []wire.CompletedStep
+	sagas         sagaState
+	lastSuccesses lastSuccesses
 	// heldSteps counts the new steps that wait for the handler to return to its waits, and the requests of sagas.
 	// The job must not be suspended meanwhile, because the cluster would abandon those waits.
 	heldSteps int
@@ -88,10 +87,7 @@ func (s *stepState) load() error {
 	s.unreached = make(map[string]bool, earlier)
 	for i := range outcomes {
 		s.history.add(&outcomes[i])
-		isSuccess := outcomes[i].Kind == job.StepFunction && outcomes[i].Error == nil
-		if isSuccess && (s.lastEarlierSuccess == nil || outcomes[i].After >= s.lastEarlierSuccess.After) {
-			s.lastEarlierSuccess = &outcomes[i]
-		}
+		s.lastSuccesses.add(&outcomes[i])
 		if outcomes[i].Kind == job.StepCompensation { // the cluster's own step
 			s.history.delivered.skip(outcomes[i].Number)
 		} else {

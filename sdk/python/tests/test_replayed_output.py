@@ -73,3 +73,18 @@ def test_none_is_not_output() -> None:
             job.send(token)
 
     assert run_handler(stream, None).output == ["a", "", 0]
+
+
+def test_output_before_each_parallel_step_is_not_repeated() -> None:
+    async def tools(job: orrery.Job) -> None:
+        async def call(name: str, seconds: float) -> None:
+            await job.send(name)
+            await job.step(name, asyncio.sleep, seconds)
+
+        slow = asyncio.create_task(call("slow", 0.2))
+        await asyncio.sleep(0.02)
+        await call("fast", 0)
+        await slow
+        await job.durable_sleep("pause", 60)
+
+    assert run_handler(tools, None).output == ["slow", "fast"]

@@ -64,6 +64,25 @@ func streamBetweenSteps(ctx context.Context, j *agent.Job[int]) (any, error) {
 	return nil, agent.Sleep(ctx, "pause", time.Minute)
 }
 
+func streamBeforeParallelSteps(ctx context.Context, j *agent.Job[int]) (any, error) {
+	call := func(name string, d time.Duration) error {
+		_ = j.Send(name)
+		_, err := agent.Step(ctx, name, func(context.Context) (any, error) {
+			time.Sleep(d)
+			return nil, nil
+		})
+		return err
+	}
+
+	slow := make(chan error, 1)
+	go func() { slow <- call("slow", time.Second) }()
+	time.Sleep(time.Millisecond)
+	if err := errors.Join(call("fast", 0), <-slow); err != nil {
+		return nil, err
+	}
+	return nil, agent.Sleep(ctx, "pause", time.Minute)
+}
+
 func TestPartsAreThoseOfALateReader(t *testing.T) {
 	approved := map[string][]any{"approved": {true}}
 	for name, test := range map[string]struct {
@@ -73,6 +92,7 @@ func TestPartsAreThoseOfALateReader(t *testing.T) {
 	}{
 		"replays and a retry": {streamChat, agenttest.Job{Signals: approved}, `"hello" "plan" "question" "answer 2"`},
 		"between steps":       {streamBetweenSteps, agenttest.Job{}, `"a" "b" "c"`},
+		"parallel steps":      {streamBeforeParallelSteps, agenttest.Job{}, `"slow" "fast"`},
 		"suspended":           {streamChat, agenttest.Job{}, `"hello" "plan" "question"`},
 		"checkpoint":          {streamExport, agenttest.Job{}, `"row" "footer"`},
 		"continuations":       {streamRounds, agenttest.Job{Continuations: 2}, "1 2 3"},
