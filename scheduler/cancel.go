@@ -103,6 +103,7 @@ func (t *leaderTerm) finishIfOverdue(att *attempt, fx *deferredEffects) bool {
 // finishWithoutResult ends an attempt that may have started, although its agent reported no result.
 func (t *leaderTerm) finishWithoutResult(att *attempt, outcome job.Outcome, failure *job.Failure, fx *deferredEffects) {
 	fin := t.outcomePolicy.decide(att, ending{outcome: outcome, failure: failure})
+	fin.OutputBytes = att.diskFullRejections.outputBytes // lets readers report the output that a full disk has lost
 	t.holdIfRemote(att, fin)
 	t.proposeFinish(att, fin, fx, nil)
 }

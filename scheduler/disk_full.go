@@ -18,13 +18,18 @@ func (t *leaderTerm) pollDiskSpace() {
 
 // diskFullRejections records which of an attempt's reports were rejected because the disk is full.
 // The agent keeps those reports and resends them.
-type diskFullRejections struct{ resultRejected, logRejected bool }
+type diskFullRejections struct {
+	resultRejected, logRejected bool
+	// outputBytes is the size of the output according to the rejected result.
+	outputBytes int64
+}
 
 // deferResultForDiskSpace keeps an attempt active after its result was rejected for lack of disk
 // space. It clears the attempt's timeout, because the handler has already returned. While the
 // result waits, the agent's heartbeats keep renewing the lease.
-func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) {
+func (t *leaderTerm) deferResultForDiskSpace(att *attempt, outputBytes int64, fx *deferredEffects) {
 	att.diskFullRejections.resultRejected = true
+	att.diskFullRejections.outputBytes = outputBytes
 	t.attempts.markDispatchAcked(att)
 	t.markHandlerStarted(att, t.clock.now(), t.clock.now())
 	att.timeoutAt = 0

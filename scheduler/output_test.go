@@ -124,3 +124,28 @@ func TestOnlyTheOwnerStoresOutput(t *testing.T) {
 		}
 	})
 }
+
+// Readers report a gap only up to the attempt's output size.
+func TestCancellationOnAFullDiskRecordsTheOutputSize(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		id := h.submitJob(model.Spec{})
+		d := a.acceptOnlyDispatch()
+		h.setProposeHook(func(items []command.Item) error {
+			if slices.ContainsFunc(items, func(it command.Item) bool { return !command.AllowedOnFullDisk(it.Command) }) {
+				return command.ErrDiskFull
+			}
+			return nil
+		})
+
+		result := &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", TotalOutputBytes: 8}
+		result.ResultBytes = make([]byte, 2<<10)
+		a.sendMessages(storeOutputMessage(d), wire.Message{Result: result})
+		h.mustApply(&command.Cancel{Job: id})
+
+		if j := h.wantJobState(id, job.Cancelled); j.HasStoredOutput || j.Attempts[0].OutputBytes != 8 {
+			t.Errorf("got output %t and the size %d, want no output and the size 8", j.HasStoredOutput, j.Attempts[0].OutputBytes)
+		}
+	})
+}
