@@ -254,8 +254,8 @@ func (g *readyGroup) findAgent(allowed func(*agent) bool) (_ *agent, fits bool) 
 
 // prefersForResources compares two members on which a job fits. Without a placement strategy, the tightest fit wins.
 func (c *agentClass) prefersForResources(p, q *agentHeapEntry, needs job.Resources) bool {
-	if order := c.availableAgents.order; order != nil {
-		return order.prefers(p, q)
+	if c.poolRequirement.placement != "" {
+		return c.availableAgents.order.prefers(p, q)
 	}
 	return p.agent.fitsTighter(q.agent, needs)
 }

@@ -106,11 +106,13 @@ func TestJobsTakeTheTightestFit(t *testing.T) {
 
 func TestPlacementOverridesTheTightestFit(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(h *harness) {
-		a, b := h.connectGPUAgent("a", 8, gpus(4)), h.connectGPUAgent("b", 8, gpus(4))
-		a.wantStarts(h.submitJob(model.Spec{Resources: gpus(1), Placement: "round_robin"}))
-		b.wantStarts(h.submitJob(model.Spec{Resources: gpus(1), Placement: "round_robin"}))
-	})
+	for _, placement := range []string{"round_robin", "least_loaded"} {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a, b := h.connectGPUAgent("a", 8, gpus(4)), h.connectGPUAgent("b", 8, gpus(4))
+			a.wantStarts(h.submitJob(model.Spec{Resources: gpus(1), Placement: placement}))
+			b.wantStarts(h.submitJob(model.Spec{Resources: gpus(1), Placement: placement}))
+		})
+	}
 }
 
 func TestStickyKeyLeavesAnAgentThatIsTooSmall(t *testing.T) {
