@@ -116,6 +116,9 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 			continue
 		}
 		noAgent.Count += group.Count
+		if noAgent.Resources != group.Resources.String() {
+			noAgent.Resources = "" // the count covers jobs with different needs
+		}
 		if noAgent.Reason != "" {
 			continue // the group that has waited longest is the example
 		}

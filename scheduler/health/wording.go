@@ -24,7 +24,7 @@ func becauseClause(c *api.Condition) string {
 	case api.HealthReasonSelectorUnmatched:
 		return fmt.Sprintf(" because no connected agent matches the selector %q", c.Selector)
 	case api.HealthReasonResourcesExceeded:
-		if c.Resources == "" { // an alert does not store them
+		if c.Resources == "" { // the jobs differ, or this is an alert, which does not store them
 			return " because no connected agent has enough resources"
 		}
 		return " because no connected agent has the resources " + c.Resources
