@@ -41,6 +41,9 @@ func TestResourcesInCommands(t *testing.T) {
 		want("job explain 2", "they are held for this job", "add agents with these resources")
 		want("job explain 3", "the most is gpu=4", "has the resources gpu=8")
 		want("doctor", "1 job of type train in queue default cannot start because no connected agent has the resources gpu=8")
+		want("job submit train --resource gpu=9 --json", `"warning":`, "the job needs gpu=9", "the most is gpu=4")
+		time.Sleep(time.Minute)
+		want("doctor", "2 jobs of type train in queue default cannot start because no connected agent has enough resources")
 
 		// An edit must not turn the type's default into the schedule's own value.
 		sendRequest(t, sim, node, `PUT /v1/types/train {"defaults":{"resources":{"gpu":2}}}`)
