@@ -21,7 +21,7 @@ from the current time.
 
 A flag replaces the whole value of its field, such as the payload, input or metadata. A
 command after -- replaces only the argv of the payload. To switch between a job and a
-workflow, specify --type or --workflow.`,
+workflow, specify --type or --workflow. --resource changes only the resource that it names.`,
 		Example: `  orrery schedule edit nightly '30 3 * * *'
   orrery schedule edit nightly --overlap skip --description 'Nightly import'
   orrery schedule edit nightly --jitter 0s
@@ -60,10 +60,10 @@ workflow, specify --type or --workflow.`,
 }
 
 // replacedScheduleFields returns the paths of the fields that the user set with --input, --payload,
-// --meta, --resource or --unique. The new values of these fields must replace the old ones. An ordinary
+// --meta or --unique. The new values of these fields must replace the old ones. An ordinary
 // merge patch would merge the old and new values.
 func replacedScheduleFields(cmd *cobra.Command) (paths []string) {
-	for _, flag := range []string{"input", "payload", "meta", "resource", "unique"} {
+	for _, flag := range []string{"input", "payload", "meta", "unique"} {
 		if cmd.Flags().Changed(flag) {
 			paths = append(paths, scheduleFieldPathsByFlag()[flag])
 		}

@@ -139,7 +139,7 @@ func TestScheduleEdit(t *testing.T) {
 			[]string{"--meta", "k=v", "--unique"},
 			`?replace=template.metadata%2Ctemplate.unique {"template":{"metadata":{"k":"v"},"unique":{"by":["payload"]}}}`,
 		},
-		"resources":       {[]string{"--resource", "gpu=1"}, `?replace=template.resources {"template":{"resources":{"gpu":1}}}`},
+		"resources":       {[]string{"--resource", "gpu=1"}, ` {"template":{"resources":{"gpu":1}}}`},
 		"input":           {[]string{"--workflow", "w", "--input", `{"id":9007199254740993}`}, `?replace=input {"input":{"id":9007199254740993},"template":null,"workflow":"w"}`},
 		"new command":     {[]string{"--", "ls", "-l"}, ` {"template":{"payload":{"argv":["ls","-l"]}}}`},
 		"catch-up fields": {[]string{"--catch-up-max", "7", "--catch-up-window", "1h"}, ` {"catch_up":{"max":7,"window":"1h"}}`},

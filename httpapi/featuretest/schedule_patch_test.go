@@ -2,6 +2,7 @@ package featuretest
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -82,6 +83,22 @@ func TestPatchScheduleReplacesResources(t *testing.T) {
 		a.patch("/v1/schedules/s?replace=template.resources", `{"template":{"resources":{"gpu":1}}}`).wantStatus(200)
 		if got := a.storedSchedule("s").Template.Resources.String(); got != "gpu=1" {
 			t.Errorf("got the resources %s, want gpu=1", got)
+		}
+	})
+}
+
+func TestScheduleEditDoesNotStoreTheTypesResources(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/types/t", `{"defaults":{"resources":{"gpu":2}}}`).wantStatus(201)
+		a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"t","resources":{"memory_gb":64}}}`).wantStatus(201)
+		shown := string(a.get("/v1/schedules/s").wantStatus(200).body)
+		if want := `"resources":{"gpu":2,"memory_gb":64}`; !strings.Contains(shown, want) {
+			t.Fatalf("got %s, want %s", shown, want)
+		}
+
+		a.put("/v1/schedules/s", strings.ReplaceAll(shown, "@daily", "@weekly")).wantStatus(200)
+		if got := a.storedSchedule("s").Template.Resources.String(); got != "memory_gb=64" {
+			t.Errorf("got the resources %s, want memory_gb=64", got)
 		}
 	})
 }

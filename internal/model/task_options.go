@@ -167,9 +167,13 @@ func (t *Template) WithTask(defaults *job.Defaults) *Template {
 	merged := new(*t)
 	merged.Task = nil
 	merged.IgnoredOptions = t.Task.Ignored
-	merged.FromTask = t.Task.Taken.Options() &^ OptionsFromType(t, defaults)
+	merged.FromTask = t.Task.Taken.Options() &^ OptionsFromType(t, defaults) &^ OptionResources
 	if merged.FromTask != 0 {
 		merged.CopyOptions(&t.Task.Taken.Values, merged.FromTask)
+	}
+	if added := resourcesNotIn(t.Task.Taken.ResourcesLeftBy(defaults), t.Resources); len(added) > 0 {
+		merged.FromTask |= OptionResources
+		merged.Resources = MergeResources(added, t.Resources)
 	}
 	return merged
 }
@@ -212,9 +216,10 @@ func (s *Spec) sharesTaskOptions(other *Spec, options OptionSet) bool {
 }
 
 // WithLimitsOf returns s with those limits of an existing job that both have left to their task, if s repeats that
-// job's payload. The task's declaration may have changed between the two submissions.
+// job's payload. The task's declaration may have changed between the two submissions. Resources are not among
+// those limits, because a spec does not record which of them are its own.
 func (s *Spec) WithLimitsOf(existing *Spec) *Spec {
-	const limits = OptionSet(FieldConcurrency|FieldRate|FieldFairness|FieldRequires|FieldPlacement) | OptionResources
+	const limits = OptionSet(FieldConcurrency | FieldRate | FieldFairness | FieldRequires | FieldPlacement)
 	shared := limits & (s.FromTask | s.Unset) & (existing.FromTask | existing.Unset)
 	samePayload := bytes.Equal(s.Payload, existing.Payload) && bytes.Equal(s.PayloadBytes, existing.PayloadBytes)
 	if !s.sharesTaskOptions(existing, shared) || !samePayload {

@@ -95,9 +95,7 @@ func specWithDeclared(j *model.Job, declared *model.Template, taken model.Option
 	if len(declared.Secrets) > 0 {
 		spec.Secrets = declared.Secrets
 	}
-	if len(declared.Resources) > 0 {
-		spec.Resources = declared.Resources
-	}
+	spec.Resources = model.MergeResources(declared.Resources, j.Resources)
 	if len(declared.Metadata) > 0 {
 		spec.Metadata = model.MergeLabels(declared.Metadata, spec.Metadata)
 	}

@@ -116,13 +116,15 @@ func saveKeys(t *model.Template, typ *model.Type, admitted *model.Spec) {
 	own.IgnoredOptions = 0
 	if taken := merged.FromTask; taken != 0 {
 		own.Task = new(*t.Task)
-		own.Task.Taken = model.TaskOptionsOf(&merged, taken, t.Task.Taken.NarrowsDisplacement)
+		own.Task.Taken = model.TaskOptionsOf(&merged, taken|t.Task.Taken.Set&model.OptionResources, t.Task.Taken.NarrowsDisplacement)
 		own.Task.Taken.Values.Metadata = t.Task.Taken.Values.Metadata
+		own.Task.Taken.Values.Resources = t.Task.Taken.Values.Resources
 
 		// The template's own fields for those options go back to being unset.
 		unset := model.Template{Spec: model.Spec{Queue: t.Queue, Priority: t.Priority, MaxAttempts: t.MaxAttempts}}
 		own.CopyOptions(&unset, taken)
 		own.Metadata = t.Metadata
+		own.Resources = t.Resources
 		own.OmittedFields |= t.OmittedFields
 	}
 	*t = own

@@ -35,6 +35,10 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 			inherited &^= model.FieldMaxAttempts // the edit would raise the default, but the body allows one attempt
 		}
 		body = job.JSON(body).MergePatch(submission.PatchRemovingInheritedFields(inherited))
+		if own := old.Template.Resources; len(own) > 0 && !isEdited("resources") { // the body also has the type's resources
+			patch, _ := json.Marshal(map[string]any{"template": map[string]any{"resources": own}}) // numbers can be encoded
+			body = replaceField(body, patch, []string{"template", "resources"})
+		}
 	}
 	spec, err := DecodeSchedule(body)
 	if err != nil {

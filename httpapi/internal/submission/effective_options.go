@@ -11,16 +11,20 @@ import (
 
 // EffectiveOptions lists the options that a job takes from its type's defaults and from its task's declaration,
 // in the order of a submission's fields. It lists only the options in fromType and fromTask.
+// Resources can have an entry for each source.
 func EffectiveOptions(defaults *job.Defaults, fromType model.OptionSet, task *model.TaskOptions, fromTask model.OptionSet) []api.EffectiveOption {
 	typeValues := membersOf(defaults)
-	taskValues := membersOf(cmp.Or(task, new(model.TaskOptions)).Values.Public())
+	declared := cmp.Or(task, new(model.TaskOptions)).Values
+	declared.Resources = task.ResourcesLeftBy(defaults)
+	taskValues := membersOf(declared.Public())
 
 	options := []api.EffectiveOption{}
 	for _, name := range FieldNames {
-		switch bit := model.OptionNamed(name); {
-		case bit&fromType != 0 && typeValues[name] != nil:
+		bit := model.OptionNamed(name)
+		if bit&fromType != 0 && typeValues[name] != nil {
 			options = append(options, api.EffectiveOption{Name: name, Value: typeValues[name], Source: api.SourceType})
-		case bit&fromTask&task.Options() != 0 && taskValues[name] != nil:
+		}
+		if bit&fromTask&task.Options() != 0 && taskValues[name] != nil {
 			options = append(options, api.EffectiveOption{Name: name, Value: taskValues[name], Source: api.SourceTask})
 		}
 	}

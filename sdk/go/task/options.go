@@ -1,6 +1,7 @@
 package task
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -46,8 +47,16 @@ func MaxAttempts(n int) Option { return func(s *api.Submission) { s.MaxAttempts 
 // Timeout limits the duration of each attempt.
 func Timeout(d time.Duration) Option { return func(s *api.Submission) { s.Timeout = d } }
 
-// Resources replaces the units that the job asks for, such as {"gpu": 2}. To ask for none, pass a count of 0.
-func Resources(units map[string]int) Option { return func(s *api.Submission) { s.Resources = units } }
+// Resources sets the units that the job asks for, such as {"gpu": 2}. The job keeps the task's other resources.
+// To do without one of them, pass a count of 0.
+func Resources(units map[string]int) Option {
+	return func(s *api.Submission) {
+		merged := make(map[string]int, len(s.Resources)+len(units))
+		maps.Copy(merged, s.Resources)
+		maps.Copy(merged, units)
+		s.Resources = merged
+	}
+}
 
 // Tags adds tags to those of the task.
 func Tags(tags ...string) Option {

@@ -26,7 +26,7 @@ export class App {
 	readonly #hooks: ((submission: Submission) => void)[] = [];
 	readonly #schedules = new Map<string, () => Promise<object>>();
 
-	/** Each option of a task or job replaces the same option in `taskDefaults`. */
+	/** Each option of a task or job replaces the same option in `taskDefaults`, but resources merge by name. */
 	constructor(options: { taskDefaults?: TaskDefaults } = {}) {
 		checkOptions(options, ["taskDefaults"]);
 		this.#defaults = options.taskDefaults ?? {};

@@ -132,5 +132,9 @@ function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
 	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();
 	const isInherited = (name: string) => !replaced.includes(name) && !isTurnedOff(name, options);
 	const inherited = Object.fromEntries(Object.entries(defaults).filter(([name]) => isInherited(name)));
-	return { ...inherited, ...explicit };
+	const merged: JobOptions = { ...inherited, ...explicit };
+	if (defaults.resources && options.resources) {
+		merged.resources = { ...defaults.resources, ...options.resources };
+	}
+	return merged;
 }

@@ -64,6 +64,13 @@ it("gives a job by name its task's resources", async () => {
 	assert.deepEqual((job.result as Report).ids, { gpu: ["a", "b"] });
 });
 
+it("merges a job's resources with its task's by name", async () => {
+	const resourcesOf = async (resources: Record<string, number>) =>
+		(await train.submission(undefined, { resources })).resources;
+	assert.deepEqual(await resourcesOf({ memory_mb: 3 }), { gpu: 2, memory_mb: 3 });
+	assert.deepEqual(await resourcesOf({ gpu: 0 }), { gpu: 0 });
+});
+
 it("reuses a worker without devices for other jobs and calls", async () => {
 	const first = await run({ resources: { gpu: 0 } });
 	assert.deepEqual([first.ids, first.selected], [{}, ""]);

@@ -190,6 +190,16 @@ def test_invalid_option(resources: Any) -> None:
         orrery.Agent(resources=resources)
 
 
+def test_options_merge_resources_by_name() -> None:
+    @orrery.App(task_defaults={"resources": {"disk": 1}}).task(resources={"gpu": 2})
+    def train() -> None: ...
+
+    larger = train.options(resources={"memory_gb": 3})
+    assert larger.submission().resources == {"disk": 1, "gpu": 2, "memory_gb": 3}
+    assert larger.options(resources={"gpu": 0}).submission().resources == {"disk": 1, "gpu": 0, "memory_gb": 3}
+    assert train.submission().resources == {"disk": 1, "gpu": 2}
+
+
 def test_run_handler_supplies_the_tasks_units() -> None:
     @orrery.App().task(resources={"gpu": 2})
     def train() -> list[str]:

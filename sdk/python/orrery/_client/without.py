@@ -52,4 +52,7 @@ def override(options: Mapping[str, Any], overrides: Mapping[str, Any]) -> Any:
     """Merges two sets of job options. It drops an inherited option if the overrides list it or set its alternative."""
     given = {name for name, value in overrides.items() if value is not None}
     dropped = turned_off(overrides).union(*(pair for pair in _ALTERNATIVES if pair & given))
-    return {**{name: value for name, value in options.items() if name not in dropped}, **overrides}
+    merged = {**{name: value for name, value in options.items() if name not in dropped}, **overrides}
+    if options.get("resources") and isinstance(overrides.get("resources"), Mapping):
+        merged["resources"] = {**options["resources"], **overrides["resources"]}
+    return merged

@@ -65,7 +65,7 @@ class Task(Generic[P, R]):
         same name, and None removes that option. run_at also replaces delay, and ordering_key
         replaces ordering_key_from. You can replace but not remove timeout, lease,
         retention, secrets, metadata, expires_in and resources; enqueue() would raise ValueError.
-        To run one job without the task's resources, ask for none, as in resources={"gpu": 0}.
+        Resources merge by name. To do without one, ask for none, as in resources={"gpu": 0}.
 
         Example:
             send_email.options(delay=60, priority=9).enqueue("ada@example.com")
