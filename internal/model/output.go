@@ -19,7 +19,7 @@ type OutputBatch struct {
 	Offset int64 `msg:"o"`
 	End    int64 `msg:"e"`
 	// Values holds, for each value, its length and its LogSeq as unsigned varints, and then its bytes.
-	Values []byte `msg:"v,limit=67108864"`
+	Values []byte `msg:"v,omitempty,limit=67108864"`
 }
 
 // OutputValue is one value of an OutputBatch.
