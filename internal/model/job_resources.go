@@ -47,7 +47,8 @@ func (o *TaskOptions) ResourcesLeftBy(defaults *job.Defaults) job.Resources {
 	return resourcesNotIn(o.Values.Resources, defaults.Resources)
 }
 
-// InheritedFields returns the fields that t leaves to the defaults of its job type.
+// InheritedFields returns the fields that t leaves to the defaults of its job type. The template of a schedule
+// that starts workflow runs has no type, and inherits nothing.
 func (t *Template) InheritedFields() FieldSet {
-	return t.OmittedFields&^FieldResources | bitIf(len(t.Resources) == 0, FieldResources)
+	return t.OmittedFields&^FieldResources | bitIf(t.Type != "" && len(t.Resources) == 0, FieldResources)
 }
