@@ -27,7 +27,7 @@ import (
 // nodeOnlyKinds lists the kinds of messages that a node must not accept from any agent.
 var nodeOnlyKinds = []wire.Kind{
 	wire.KindWelcome, wire.KindDispatch, wire.KindResultAck, wire.KindLogAck, wire.KindCheckpointAck, wire.KindCall, wire.KindCancelCall, wire.KindRecall,
-	wire.KindCancel, wire.KindHeartbeatAck, wire.KindNodes, wire.KindError, wire.KindStepAck,
+	wire.KindCancel, wire.KindHeartbeatAck, wire.KindNodes, wire.KindError, wire.KindStepAck, wire.KindStoreOutput, wire.KindStoreOutputAck,
 }
 
 // agentMessageRule is a message that may affect an agent's resources only if that agent sends it.

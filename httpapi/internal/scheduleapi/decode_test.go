@@ -116,7 +116,7 @@ func TestScheduleDocument(t *testing.T) {
 			Timeout: 3, Lease: 4000, Tags: []string{"a"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, CorrelationID: "c", Traceparent: "p", Retention: 7,
 			Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.DropWhenFull}},
 			Rate:        []job.Rate{{KeyFrom: "queue", N: 1, Per: job.Second, Burst: 2, Units: 3, WhenFull: job.DropWhenFull}},
-			Secrets:     []string{"KEY"}, OnFailure: "cleanup", FairnessKey: "f", OrderingKey: "o", Requires: "env=prod", Placement: "spread zone", Unique: &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
+			Secrets:     []string{"KEY"}, OnFailure: "cleanup", FairnessKey: "f", OrderingKey: "o", Requires: "env=prod", Placement: "spread zone", Resources: job.Resources{{Name: "gpu", Units: 2}}, Unique: &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
 		}},
 	}
 	// Check that the test schedule sets every field, so that the round trip covers them all. The
