@@ -54,6 +54,7 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 			n := c.StartStandalone()
 			settle()
 			c.startHoldingAgent(agent.Config{ID: "a", Log: slog.New(slog.NewTextHandler(&agentLog, nil))}, release)
+			settle() // the fencing token is a log index, so both clusters must write in the same order
 			j := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "hold", MaxAttempts: 1, Payload: payload}))(t)
 			return n, c.awaitJobState(n, j.ID, job.Running)
 		}
