@@ -67,7 +67,7 @@ func stepWaitText(wait job.StepWait, now time.Time) string {
 		return model.DescribeWait(wait, output.FormatTimestampWithAge(wait.Until, now))
 	}
 
-	text := fmt.Sprintf("step %s retries %s (attempt %d)", wait.Step, output.FormatAge(wait.Until, now), wait.Retry.Attempts+1)
+	text := fmt.Sprintf("step %s retries %s (attempt %d)", wait.Step, output.FormatTimeUntil(wait.Until, now), wait.Retry.Attempts+1)
 	if wait.Retry.Error != nil {
 		text += "; " + wait.Retry.Error.Summary()
 	}
