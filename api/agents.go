@@ -63,7 +63,7 @@ type ResourceUsage struct {
 	Units int `json:"units"`
 	// Used is the number of units that the agent's attempts take.
 	Used int `json:"used"`
-	// Held is the number of free units that are kept for a waiting job, which needs more than are free.
+	// Held is the number of free units that are held for a waiting job, which needs more than are free.
 	Held int `json:"held"`
 }
 

@@ -25,7 +25,7 @@ func newResourceMetrics(s *Scheduler) *resourceMetrics {
 		units: desc("units", "Number of units that the connected agents have of each resource. "+
 			"Resources have their own series up to --metrics-label-limit. The others are summed as _other."),
 		used: desc("units_used", "Number of units of each resource that attempts take on the connected agents."),
-		held: desc("units_held", "Number of free units of each resource that are kept for waiting jobs."),
+		held: desc("units_held", "Number of free units of each resource that are held for waiting jobs."),
 	}
 }
 

@@ -1778,7 +1778,7 @@ export interface components {
         ResourceUsage: {
             /**
              * Format: int64
-             * @description The number of free units that are kept for a waiting job, which needs more than are free.
+             * @description The number of free units that are held for a waiting job, which needs more than are free.
              */
             held: number;
             /** @example gpu */
