@@ -456,7 +456,7 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
-            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. The job takes each resource that it does not name from its type or task. To do without one, ask for zero units. */
             resources?: {
                 [key: string]: number;
             };
@@ -575,7 +575,7 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
-            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. The job takes each resource that it does not name from its type or task. To do without one, ask for zero units. */
             resources?: {
                 [key: string]: number;
             };

@@ -238,8 +238,8 @@ class ScheduleTemplate(TypedDict, total=False):
     GET /v1/agents."""
     resources: Mapping[str, int]
     """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
-    runs only on an agent that declares them. To override the resources of the job's type or task with
-    none, ask for zero units."""
+    runs only on an agent that declares them. The job takes each resource that it does not name from its
+    type or task. To do without one, ask for zero units."""
     retention: timedelta | str
     """How long the job is kept after it finishes."""
     retry: RetryPolicy
@@ -401,8 +401,8 @@ class JobOptions(TypedDict, total=False):
     GET /v1/agents."""
     resources: Mapping[str, int] | None
     """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
-    runs only on an agent that declares them. To override the resources of the job's type or task with
-    none, ask for zero units."""
+    runs only on an agent that declares them. The job takes each resource that it does not name from its
+    type or task. To do without one, ask for zero units."""
     retention: Duration | str | None
     """How long the job is kept after it finishes."""
     retry: RetryPolicy | None
@@ -493,8 +493,8 @@ class SubmissionOptions:
     GET /v1/agents."""
     resources: Mapping[str, int] | None = None
     """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
-    runs only on an agent that declares them. To override the resources of the job's type or task with
-    none, ask for zero units."""
+    runs only on an agent that declares them. The job takes each resource that it does not name from its
+    type or task. To do without one, ask for zero units."""
     retention: Duration | str | None = None
     """How long the job is kept after it finishes."""
     retry: RetryPolicy | None = None

@@ -5526,7 +5526,7 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
-            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. The job takes each resource that it does not name from its type or task. To do without one, ask for zero units. */
             resources?: {
                 [key: string]: number;
             };
@@ -5599,7 +5599,7 @@ export interface components {
             rate?: components["schemas"]["Rate"][] | null;
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string | null;
-            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. The job takes each resource that it does not name from its type or task. To do without one, ask for zero units. */
             resources?: {
                 [key: string]: number | null;
             } | null;
@@ -6169,7 +6169,7 @@ export interface components {
              * @example env=prod,cpu<0.5
              */
             requires?: string;
-            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. The job takes each resource that it does not name from its type or task. To do without one, ask for zero units. */
             resources?: {
                 [key: string]: number;
             };
@@ -6335,7 +6335,7 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /** @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents. */
             requires?: string;
-            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. To override the resources of the job's type or task with none, ask for zero units. */
+            /** @description The units of named resources that each attempt takes on its agent, in addition to a slot. The job runs only on an agent that declares them. The job takes each resource that it does not name from its type or task. To do without one, ask for zero units. */
             resources?: {
                 [key: string]: number;
             };

@@ -1837,8 +1837,8 @@ class Template(Record):
     GET /v1/agents."""
     resources: dict[str, int]
     """The units of named resources that each attempt takes on its agent, in addition to a slot. The job
-    runs only on an agent that declares them. To override the resources of the job's type or task with
-    none, ask for zero units."""
+    runs only on an agent that declares them. The job takes each resource that it does not name from its
+    type or task. To do without one, ask for zero units."""
     retention: timedelta | None
     """How long the job is kept after it finishes."""
     retry: RetryPolicy | None
