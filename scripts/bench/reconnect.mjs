@@ -48,10 +48,10 @@ const declarations = Object.fromEntries(
 /**
  * Encodes the few MessagePack types that a hello needs.
  * @param {unknown} value
- * @returns {Buffer<ArrayBuffer>}
+ * @returns {Uint8Array<ArrayBuffer>}
  */
 function msgpack(value) {
-	/** @type {(code: number, n: number, parts: Buffer[]) => Buffer<ArrayBuffer>} */
+	/** @type {(code: number, n: number, parts: Buffer[]) => Uint8Array<ArrayBuffer>} */
 	const encode = (code, n, parts) => {
 		const header = Buffer.alloc(5, code);
 		header.writeUInt32BE(n, 1);
@@ -161,7 +161,7 @@ class Fleet {
 
 	/**
 	 * @param {number} i
-	 * @param {string | Buffer<ArrayBuffer>} hello
+	 * @param {string | Uint8Array<ArrayBuffer>} hello
 	 */
 	#connect(i, hello) {
 		const node = this.nodes[i % this.nodes.length];
