@@ -59,9 +59,12 @@ func TestCallbackAndStepWithoutOptionsNeedVersion3(t *testing.T) {
 func (c *rollingCluster) startDeclaredLoad() (waitForKey, stop func()) {
 	t := c.t
 	ledger := task.Definition[any, int]{Type: "ledger", Priority: new(9), OrderingKey: "account"}
+	var worker *agent.Agent
 	stopAgent := startAgent(t, agent.Config{Addrs: c.urls, ID: "declaring"}, func(a *agent.Agent) {
+		worker = a
 		agent.Handle(a, ledger, func(context.Context, *agent.Job[any]) (int, error) { return 0, nil })
 	})
+	waitFor(t, "the worker to connect", worker.Ready) // an ordered job fails if it precedes its task's first worker
 
 	var stopping, hasKey atomic.Bool
 	var running sync.WaitGroup
