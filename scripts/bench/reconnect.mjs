@@ -51,7 +51,7 @@ const declarations = Object.fromEntries(
  * @returns {Uint8Array<ArrayBuffer>}
  */
 function msgpack(value) {
-	/** @type {(code: number, n: number, parts: Buffer[]) => Uint8Array<ArrayBuffer>} */
+	/** @type {(code: number, n: number, parts: Uint8Array[]) => Uint8Array<ArrayBuffer>} */
 	const encode = (code, n, parts) => {
 		const header = Buffer.alloc(5, code);
 		header.writeUInt32BE(n, 1);
