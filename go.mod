@@ -28,10 +28,10 @@ require (
 	github.com/klauspost/compress v1.21.1
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/minio/minlz v1.3.3
-	github.com/orrery-io/orrery/api v0.2.0
-	github.com/orrery-io/orrery/internal/shared v0.2.0
-	github.com/orrery-io/orrery/sdk/go v0.2.0
-	github.com/orrery-io/orrery/sdk/go/otelorrery v0.2.0
+	github.com/orrery-io/orrery/api v0.3.0
+	github.com/orrery-io/orrery/internal/shared v0.3.0
+	github.com/orrery-io/orrery/sdk/go v0.3.0
+	github.com/orrery-io/orrery/sdk/go/otelorrery v0.3.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.75.0

@@ -4,7 +4,7 @@
 //     dotnet run --file Gpu.cs -- --Orrery:AgentId=gpu-2 --load=0.2
 //     dotnet run --file Gpu.cs -- --scene=teapot
 #:sdk Microsoft.NET.Sdk.Web
-#:package OrreryIO.Sdk@0.2.0
+#:package OrreryIO.Sdk@0.3.0
 #:property PublishAot=false
 using Orrery;
 

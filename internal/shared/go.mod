@@ -3,7 +3,7 @@ module github.com/orrery-io/orrery/internal/shared
 go 1.27.0
 
 require (
-	github.com/orrery-io/orrery/api v0.2.0
+	github.com/orrery-io/orrery/api v0.3.0
 	github.com/tinylib/msgp v1.4.0
 	golang.org/x/text v0.14.0
 )

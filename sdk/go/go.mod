@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	github.com/coder/websocket v1.8.14
-	github.com/orrery-io/orrery/api v0.2.0
-	github.com/orrery-io/orrery/internal/shared v0.2.0
+	github.com/orrery-io/orrery/api v0.3.0
+	github.com/orrery-io/orrery/internal/shared v0.3.0
 )
 
 require (

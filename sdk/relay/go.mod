@@ -13,9 +13,9 @@ replace (
 require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/orrery-io/orrery v0.0.0-00010101000000-000000000000
-	github.com/orrery-io/orrery/api v0.2.0
-	github.com/orrery-io/orrery/internal/shared v0.2.0
-	github.com/orrery-io/orrery/sdk/go v0.2.0
+	github.com/orrery-io/orrery/api v0.3.0
+	github.com/orrery-io/orrery/internal/shared v0.3.0
+	github.com/orrery-io/orrery/sdk/go v0.3.0
 	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/spf13/pflag v1.1.0

@@ -5,6 +5,6 @@ home: https://github.com/orrery-io/orrery
 sources:
   - https://github.com/orrery-io/orrery
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 kubeVersion: ">=1.30.0-0"

@@ -16,9 +16,9 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/nats-io/nats.go v1.56.0
 	github.com/orrery-io/orrery v0.0.0-00010101000000-000000000000
-	github.com/orrery-io/orrery/api v0.2.0
-	github.com/orrery-io/orrery/internal/shared v0.2.0
-	github.com/orrery-io/orrery/sdk/go v0.2.0
+	github.com/orrery-io/orrery/api v0.3.0
+	github.com/orrery-io/orrery/internal/shared v0.3.0
+	github.com/orrery-io/orrery/sdk/go v0.3.0
 	github.com/prometheus/procfs v0.23.0
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.52.0

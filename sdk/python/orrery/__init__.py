@@ -54,7 +54,7 @@ from .steps import Step, Winner, signal, timer
 
 _frameworks.register()
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 __all__ = [
     "Agent",

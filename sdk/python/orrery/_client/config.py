@@ -97,7 +97,7 @@ def resolve_config(
     settings = resolve_settings(addresses, **arguments)
     token, tls = resolve_credentials(settings)
     token.get()
-    headers = {"User-Agent": "orrery-python/0.2.0"}
+    headers = {"User-Agent": "orrery-python/0.3.0"}
     if namespace := settings["namespace"]:
         headers["Orrery-Namespace"] = namespace
     return Config(
