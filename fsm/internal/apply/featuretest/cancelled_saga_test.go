@@ -63,3 +63,115 @@ func TestCancellationOfSuspendedChild(t *testing.T) {
 		})
 	}
 }
+
+func TestCancellationOfSuspendedSagaNeedsNoHandler(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge")
+	f.wantWait("packing", "packed", 0, "pending")
+	f.suspend("packing")
+	f.MustApply(&command.Cancel{Job: f.id, Reason: "changed my mind"})
+	f.signal("packed", "1")
+	f.undo("charge")
+	if j := f.Job(f.id); j.State != job.Cancelled || j.CancelReason != "changed my mind" {
+		t.Errorf("the job is %s, with the reason %q", j.State, j.CancelReason)
+	}
+}
+
+func TestCancellationLetsRunningStepFinish(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.begin("charge", expected)
+	f.MustApply(&command.Cancel{Job: f.id, Reason: "stop"})
+	if j := f.Job(f.id); j.CancelRequested || !j.AwaitsHandlerStop() {
+		t.Fatal("the cancellation stops the running step")
+	}
+	f.compensate("charge")
+	f.steps("charge")
+	f.begin("ship")
+	f.end(job.OutcomeReplay, job.Scheduled)
+	f.undo("charge")
+	if j := f.Job(f.id); j.State != job.Cancelled || j.CancelReason != "stop" {
+		t.Errorf("the job is %s, with the reason %q", j.State, j.CancelReason)
+	}
+}
+
+func TestCancellationDuringLastStepUndoesNothing(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge")
+	f.begin("ship")
+	f.MustApply(&command.Cancel{Job: f.id})
+	f.steps("ship")
+	f.MustApply(f.saga(command.SagaFinish, ""))
+	f.end(job.OutcomeReplay, job.Scheduled)
+	f.WantJobState(f.id, job.Cancelled)
+	f.wantHistory("charge", "ship")
+}
+
+func TestCancellationReplaysHandlerThatMissedChild(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge")
+	f.begin("s", ofChildren, expected)
+	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	f.suspend("s")
+	child.complete("1")
+	f.MustApply(&command.Cancel{Job: f.id})
+
+	f.dispatch()
+	f.end(job.OutcomeLost, job.Pending)
+	f.dispatch()
+	f.compensate("s")
+	f.end(job.OutcomeReplay, job.Scheduled)
+	f.undo("s", "charge")
+	f.WantJobState(f.id, job.Cancelled)
+}
+
+func TestChildThatCompletesDespiteCancellationIsNotIgnored(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge")
+	f.begin("s", ofChildren)
+	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	f.suspend("s")
+	f.MustApply(&command.Cancel{Job: f.id})
+	child.complete("1")
+	f.wantUndecided("may have been the last step")
+}
+
+func TestCancellationDuringCaughtRollbackEndsJob(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("seat")
+	f.MustApply(f.saga(command.SagaLeave, ""))
+	f.MustApply(f.saga(command.SagaAbandon, ""))
+	f.end(job.OutcomeReplay, job.Scheduled)
+	f.MustApply(&command.Cancel{Job: f.id})
+	f.undo("seat")
+	f.WantJobState(f.id, job.Cancelled)
+}
+
+func TestForcedCancellationSkipsRollback(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge", "reserve")
+	f.MustApply(&command.Cancel{Job: f.id, Force: true})
+	f.end(job.OutcomeCancelled, job.Cancelled)
+	f.WantJobState(f.id, job.Cancelled)
+
+	f.MustApply(&command.RollBackJob{Job: f.id})
+	release := f.compensation("reserve")
+	f.MustApply(&command.Cancel{Job: f.id, Force: true})
+	f.WantJobState(f.id, job.Cancelled)
+
+	f.MustApply(&command.RollBackJob{Job: f.id})
+	release.complete("null") // it had not stopped yet, and is not repeated
+	f.undo("charge")
+	f.WantJobState(f.id, job.Cancelled)
+}
+
+func TestCleanupTimeoutStillRollsBack(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge")
+	f.sleepWithCleanup()
+	f.MustApply(&command.Cancel{Job: f.id})
+	f.Now = f.Now.Add(job.Hour)
+	f.MustApply(&command.StopChildren{Job: f.id})
+	f.MustApply(&command.StopChildren{Job: f.id})
+	f.undo("charge")
+	f.wantError(job.Cancelled, job.CleanupTimeoutKind, "")
+}
