@@ -7,7 +7,7 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/node/install.sh"
 
 echo '{"scripts": {"start": "exec node agent.mjs"}}' >package.json
-install_with_sdk bun@1.5.0 deno@2.9.10 nodemon@3.1.15 tsx@4.23.18
+install_with_sdk bun@1.5.0 deno@2.9.11 nodemon@3.1.15 tsx@4.23.18
 # These scripts link the executables for this platform.
 (cd node_modules/bun && node install.js)
 (cd node_modules/deno && node install.cjs)
