@@ -66,6 +66,7 @@ check_sdk() {
 		)
 		func main() {}
 	EOF
+	# These versions are old, so that any upgrade by the SDK shows.
 	go get github.com/prometheus/client_golang@v1.20.5 go.opentelemetry.io/otel@v1.31.0 google.golang.org/grpc@v1.67.1
 	go mod tidy
 	linked_modules >before
