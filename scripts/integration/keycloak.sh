@@ -111,7 +111,7 @@ trap '((BASH_SUBSHELL)) || echo "FAILED: line $LINENO" >&2' ERR
 
 if [[ -n ${ORRERY_BINARY-} ]]; then cp "$ORRERY_BINARY" "$work/orrery"; else CGO_ENABLED=0 go build -o "$work/orrery" .; fi
 cd "$work"
-mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
 	"-Dartifact=org.keycloak:keycloak-quarkus-dist:$version:tar.gz" -DoutputDirectory=.
 tar -xzf keycloak-*.tar.gz
 

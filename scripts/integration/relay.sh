@@ -135,7 +135,7 @@ start_kafka() {
 	local dir=$work/kafka id plain=() secure=() controller=() pids=()
 	mkdir "$dir"
 	mvn --batch-mode --quiet --file scripts/integration/kafka/pom.xml -Dmdep.outputFile="$dir/classpath" \
-		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath
 	openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=kafka -addext subjectAltName=IP:127.0.0.1 \
 		-keyout "$dir/key.pem" -out "$dir/ca.pem" 2>/dev/null
 	cat "$dir/key.pem" "$dir/ca.pem" >"$dir/keystore.pem"

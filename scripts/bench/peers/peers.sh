@@ -15,7 +15,7 @@ set -euo pipefail
 [[ -z ${ORRERY_BINARY-} ]] || ORRERY_BINARY=$(realpath "$ORRERY_BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
-conda_packages=(python=3.14 redis-server postgresql nodejs=26 pip)
+conda_packages=(python=3.15 redis-server postgresql nodejs=26 pip)
 pip_packages=('celery[redis]' hiredis 'httpcore2[asyncio]' pydantic watchfiles websockets)
 npm_packages=(bullmq@6.9.14 ioredis@6.2.0 @restatedev/restate-server@1.8.1 @restatedev/restate-sdk@1.18.4 @dbos-inc/dbos-sdk@5.3.0)
 

@@ -90,7 +90,7 @@ install_schemathesis() {
 }
 
 build_java_client() {
-	local maven=(mvn --quiet --batch-mode) plugin=org.apache.maven.plugins:maven-dependency-plugin:3.8.1
+	local maven=(mvn --quiet --batch-mode) plugin=org.apache.maven.plugins:maven-dependency-plugin:3.11.0
 	"${maven[@]}" "$plugin:copy" -Dartifact="org.openapitools:openapi-generator-cli:$generator_version" -DoutputDirectory="$work"
 
 	# docs/reference/http-api.md recommends this option.
