@@ -41,6 +41,7 @@ type jobMessage struct {
 	Checkpoint  job.JSON            `json:"checkpoint,omitempty"`
 	Schedule    string              `json:"schedule,omitempty"`
 	Tick        time.Time           `json:"tick,omitzero"`
+	FailureOf   *job.FailedJob      `json:"failure_of,omitempty"`
 	Timeout     job.Duration        `json:"timeout,omitempty"`
 	Deadline    time.Time           `json:"deadline,omitzero"`
 	Tags        []string            `json:"tags,omitempty"`
@@ -64,6 +65,7 @@ func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) 
 		Bytes:       j.PayloadBytes,
 		Schedule:    j.Schedule,
 		Tick:        j.Tick.UTC(),
+		FailureOf:   j.FailureOf,
 		Timeout:     job.DurationOf(j.Timeout),
 		Deadline:    deadline.UTC().Truncate(time.Millisecond),
 		Tags:        j.Tags,

@@ -231,6 +231,7 @@ func TestPushRequest(t *testing.T) {
 		_ = json.NewDecoder(r.Body).Decode(&request)
 		for name, want := range map[string]string{
 			"payload": payload, "queue": `"default"`, "max_attempts": "5", "tick": `"1970-01-01T00:00:01Z"`, "checkpoint": "[7]",
+			"failure_of": `{"id":3,"state":"failed","error":{"kind":"smtp","message":"refused"}}`,
 		} {
 			if got := string(request.Job[name]); got != want {
 				t.Errorf("%s: got %s, want %s", name, got, want)
@@ -244,6 +245,7 @@ func TestPushRequest(t *testing.T) {
 	decodeResult[int](t, n.runJob("work", payload, func(d *wire.Dispatch) {
 		d.TimeoutMillis = (2 * time.Hour).Milliseconds()
 		d.PlannedTickMillis = 1000
+		d.FailureOf = &wire.FailedJob{ID: 3, State: "failed", ErrorKind: "smtp", ErrorMessage: "refused"}
 		d.Checkpoint = []byte("[7]")
 		d.Traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	}))
