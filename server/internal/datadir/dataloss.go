@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -49,6 +50,8 @@ type RescueFile struct {
 	// UnverifiedOwner names the file's owner if the file is in a world-writable directory and it is
 	// unknown whether that user ran the node. Otherwise it is empty.
 	UnverifiedOwner string `json:"unverified_owner,omitempty"`
+
+	inTempDir bool
 }
 
 // Describe returns the file's path for a message, followed by a warning if its owner is unverified.
@@ -78,6 +81,19 @@ func dataDirTag(abs string) string {
 func FindRescueFiles(dataDir string) []RescueFile {
 	files, _ := findRescueFilesAndMarkers(dataDir)
 	return files
+}
+
+// FindRelatedRescueFiles is like FindRescueFiles, but omits a file in the temporary directory unless it is from
+// this data directory or from the cluster in its node.json. All nodes on a machine share the temporary directory.
+func FindRelatedRescueFiles(dataDir string) []RescueFile {
+	var identity nodeIdentity
+	if content, err := os.ReadFile(filepath.Join(dataDir, IdentityFile)); err == nil {
+		_ = json.Unmarshal(content, &identity) // Open reports a damaged file
+	}
+
+	return slices.DeleteFunc(FindRescueFiles(dataDir), func(f RescueFile) bool {
+		return f.inTempDir && !f.SameDataDir && f.ClusterID != identity.ClusterID
+	})
 }
 
 // findRescueFilesAndMarkers is like FindRescueFiles, but also returns the loss markers of unfinished rescues.
@@ -129,6 +145,7 @@ func inspectRescueEntry(path, dataDir string) (RescueFile, bool) {
 		ClusterID:   clusterID,
 		NodeID:      nodeID,
 		SameDataDir: dirTag == dataDirTag(dataDir),
+		inTempDir:   filepath.Dir(path) == filepath.Clean(os.TempDir()),
 	}
 
 	var accepted bool

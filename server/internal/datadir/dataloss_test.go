@@ -57,6 +57,42 @@ func newLostDir(t *testing.T, clusterID string) *Dir {
 	return &Dir{path: path, identity: nodeIdentity{NodeID: "n-a", ClusterID: clusterID}}
 }
 
+func TestRelatedRescueFilesOmitOtherClustersInTempDir(t *testing.T) {
+	d := newLostDir(t, "A")
+	save := func(dataDir, cluster string) {
+		t.Helper()
+		saver := &Dir{path: dataDir, identity: nodeIdentity{NodeID: "n-b"}}
+		if _, err := saver.saveRescueBackup(RescuableDatabase{ClusterID: cluster, Index: 5, Backup: writeEmptyFile}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := func(dataDir string, clusters ...string) {
+		t.Helper()
+		var got []string
+		for _, f := range FindRelatedRescueFiles(dataDir) {
+			got = append(got, f.ClusterID)
+		}
+		if !slices.Equal(got, clusters) {
+			t.Errorf("%s: got files of the clusters %q, want %q", dataDir, got, clusters)
+		}
+	}
+
+	inTemp := filepath.Join(os.TempDir(), "data")
+	save(inTemp, "A")
+	save(inTemp, "B")
+	want(d.path)
+	want(inTemp + "-new")
+	want(inTemp, "A", "B")
+
+	save(d.path+"-sibling", "C")
+	want(d.path, "C")
+
+	if err := errors.Join(os.Mkdir(d.path, 0o700), d.saveIdentity()); err != nil {
+		t.Fatal(err)
+	}
+	want(d.path, "A", "C")
+}
+
 func TestNodeWithoutClusterLeavesNoRescueFile(t *testing.T) {
 	d := newLostDir(t, "")
 	if advice := d.saveRescueFile(false, RescuableDatabase{Backup: writeEmptyFile}); strings.Contains(advice, "rebuild") {
