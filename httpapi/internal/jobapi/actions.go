@@ -29,7 +29,8 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 			Summary:     "Pause a job",
 			Description: "Prevents a waiting job from starting until you resume it or the pause expires. While paused, the job is in the scheduled state " +
 				"and has the paused field. It then returns to its original place in the queue. Pausing does not extend expires_at. " +
-				"You cannot pause a running job (409). Cancel it instead, or pause its queue or type.",
+				"You cannot pause a running job (409). Cancel it instead, or pause its queue or type. " +
+				"You also cannot pause a job that will end when its saga has rolled back (409).",
 			Revision:     h.revision,
 			BodyOptional: true,
 			Returns:      "The updated job.",

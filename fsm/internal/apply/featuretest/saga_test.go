@@ -126,6 +126,7 @@ func TestErrorRollsBackSagaLatestFirst(t *testing.T) {
 	f.failInSaga("ship!")
 	f.MustReject(&command.Retry{Job: f.id}, "wrong_state")
 	f.MustReject(&command.Promote{Job: f.id}, "wrong_state")
+	f.MustReject(&command.PauseJob{Job: f.id, Paused: true}, "wrong_state")
 	f.MustApply(&command.Cancel{Job: f.id})
 	f.CheckConsistency()
 	f.undo("reserve", "charge")
@@ -382,6 +383,25 @@ func TestUndecidedChildLeavesParentUndecided(t *testing.T) {
 	f.MustReject(&command.Retry{Job: f.id}, retryplan.CodeNeedsStep)
 	f.MustApply(&command.RollBackJob{Job: f.id})
 	f.undo("charge")
+}
+
+func TestPauseHoldsHandlerAfterRollbackOfCaughtError(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("seat")
+	f.MustApply(f.saga(command.SagaLeave, ""))
+	f.MustApply(f.saga(command.SagaAbandon, ""))
+	f.end(job.OutcomeReplay, job.Scheduled)
+
+	f.MustApply(&command.PauseJob{Job: f.id, Paused: true})
+	f.undo("seat")
+	if j := f.Job(f.id); j.IsRollingBack() || j.State != job.Scheduled || j.Paused == nil {
+		t.Fatalf("after the rollback, the job is %s, want paused", j.StateLabel())
+	}
+
+	f.MustApply(&command.PauseJob{Job: f.id})
+	if j := f.Job(f.id); j.State != job.Pending {
+		t.Errorf("the resumed job is %s, want pending", j.StateLabel())
+	}
 }
 
 func TestCaughtErrorRollsBackBeforeHandlerContinues(t *testing.T) {

@@ -39,6 +39,9 @@ func (a *Controller) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *j
 		a.resumeJob(old, "")
 		return nil
 	}
+	if old.IsRollingBack() && old.Sagas().Rollback.State != job.Pending { // its handler will not run again
+		return fact.JobRollingBack.Reject(old.ID)
+	}
 	if old.Paused != nil && a.ShortensPause(c.Until, old.Paused.Until) {
 		return nil
 	}
