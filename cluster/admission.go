@@ -7,25 +7,13 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
-	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // errMemoryFull rejects commands that create work while the leader is at its memory limit.
 var errMemoryFull = job.Errorf(job.Overloaded, "memory_full", "the leader is temporarily out of memory for new jobs").
 	WithHint("try again in a second; --memory sets the node's memory limit")
-
-// CommandTooNewError rejects a command that needs a newer cluster version. risesAt is when the cluster
-// version will rise, or zero if that is unknown.
-func CommandTooNewError(kind command.Kind, risesAt job.Time) *job.Error {
-	err := wording.Error(fact.CommandTooNew.Reject(kind))
-	if risesAt == 0 {
-		return err
-	}
-	return err.WithHint("every node is upgraded, and the cluster version rises at %s; try again then", risesAt)
-}
 
 // admissionCheckInterval is how often the leader checks its followers.
 const admissionCheckInterval = 250 * time.Millisecond
@@ -158,7 +146,7 @@ func (f commandFilter) rejectionFor(item *command.Item) *job.Error {
 	kind := item.Command.Kind()
 	switch {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(item.Command) > f.olderClusterSchema:
-		return CommandTooNewError(kind, f.migrationTime)
+		return FeatureOf(item.Command).TooNewError(f.migrationTime)
 	case f.diskLevel != disk.OK && f.allowedOnFullDisk(item): // exempt from the next two cases
 	case f.diskLevel == disk.Full, f.newWorkRejection != nil && kind.IsNewWork():
 		return f.newWorkRejection

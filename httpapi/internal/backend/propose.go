@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.
@@ -118,10 +119,20 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 // CheckCommandSupported returns an error if some nodes do not support c yet. Without this check, a
 // leader with an older version of Orrery would silently ignore the command's unknown fields.
 func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) error {
-	supported := func() bool {
-		version := b.Machine.SchemaVersion()
-		return version >= schema.NewestSupportedVersion || command.MinSchemaVersion(c) <= version
+	if b.Machine.SchemaVersion() >= schema.NewestSupportedVersion {
+		return nil
 	}
+	return b.CheckFeatureSupported(ctx, cluster.FeatureOf(c))
+}
+
+// CheckWithoutSupported returns an error if some nodes would not store the option "without" of a job template.
+func (b *Backend) CheckWithoutSupported(ctx context.Context) error {
+	return b.CheckFeatureSupported(ctx, cluster.Feature{Name: `the option "without"`, Version: gate.Declarations})
+}
+
+// CheckFeatureSupported returns an error if the cluster version is too old for the feature.
+func (b *Backend) CheckFeatureSupported(ctx context.Context, feature cluster.Feature) error {
+	supported := func() bool { return b.Machine.SchemaVersion() >= feature.Version }
 	if supported() {
 		return nil
 	}
@@ -136,7 +147,7 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 	if b.Members != nil {
 		members, _ = b.Members(ctx) // without them, the error only lacks the time
 	}
-	return cluster.CommandTooNewError(c.Kind(), ClusterVersionRisesAt(members))
+	return feature.TooNewError(ClusterVersionRisesAt(members))
 }
 
 // ClusterVersionRisesAt returns the time that the leader among members reports, or zero if there is none.

@@ -217,7 +217,7 @@ func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw
 	template, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&template.Spec)
 	if err == nil && len(template.Without) > 0 && hasWithoutField(raw) { // an older node would not store it
-		err = h.CheckCommandSupported(x.Context(), new(command.SetDeclarations))
+		err = h.CheckWithoutSupported(x.Context())
 	}
 	if err == nil {
 		err = h.SubmitHandler.AdmitTemplate(admission.Callback, x.Principal, x.Namespace, &template, nil, p)

@@ -26,7 +26,7 @@ func (h *Handler) admitScheduleTarget(
 
 	// An older node would not store the field, and the ticks would later take the options that it turns off.
 	if len(spec.Template.Without) > 0 {
-		if err := h.CheckCommandSupported(ctx, new(command.SetDeclarations)); err != nil {
+		if err := h.CheckWithoutSupported(ctx); err != nil {
 			return nil, err
 		}
 	}

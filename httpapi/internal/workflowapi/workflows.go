@@ -14,12 +14,14 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/sliceutil"
@@ -323,7 +325,8 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 		}
 	}
 	if def.UsesVersion3Options {
-		if err := h.CheckCommandSupported(x.Context(), new(command.SetDeclarations)); err != nil {
+		feature := cluster.Feature{Name: `the option "resources" or "without"`, Version: max(gate.Resources, gate.Declarations)}
+		if err := h.CheckFeatureSupported(x.Context(), feature); err != nil {
 			return nil, err
 		}
 	}

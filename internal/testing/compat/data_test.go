@@ -357,6 +357,12 @@ func runWithBackup(t *testing.T, release, backup string, test func(*testing.T, *
 	})
 }
 
+// isTooOldFor reports whether err is a schema_too_old error that names the feature.
+func isTooOldFor(err error, feature string) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == "schema_too_old" && strings.Contains(e.Error(), feature)
+}
+
 // A node of version 0.1.0 would drop an ordering key, or fail to parse it.
 func TestOrderingKeysNeedVersion2(t *testing.T) {
 	t.Parallel()
@@ -365,8 +371,8 @@ func TestOrderingKeysNeedVersion2(t *testing.T) {
 		wantTooOld := func(what string, request func() error) {
 			start := time.Now()
 			err := request()
-			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "schema_too_old" || time.Since(start) > time.Second {
-				t.Errorf("%s: got %v after %s, want schema_too_old without retries", what, err, time.Since(start))
+			if !isTooOldFor(err, `"ordering_key"`) || time.Since(start) > time.Second {
+				t.Errorf("%s: got %v after %s, want schema_too_old for ordering_key without retries", what, err, time.Since(start))
 			}
 		}
 		save := func(fields string) error {
@@ -401,8 +407,8 @@ func TestScheduleWithoutOptionsNeedsVersion3(t *testing.T) {
 	runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
 		spec := api.ScheduleDefinition{Expressions: []string{"@yearly"}, Template: api.ScheduleTemplate{Type: "echo", Without: []string{"unique"}}}
 		_, err := c.Client().Schedules.Put(t.Context(), "plain", spec, client.Precondition{})
-		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "schema_too_old" {
-			t.Errorf("got %v, want schema_too_old", err)
+		if !isTooOldFor(err, `"without"`) {
+			t.Errorf("got %v, want schema_too_old for without", err)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package compat
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -25,8 +24,8 @@ func TestCallbackAndStepWithoutOptionsNeedVersion3(t *testing.T) {
 	release := filepath.Join(releasesDir, "0.1.0")
 	runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
 		wantTooOld := func(what string, err error) {
-			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "schema_too_old" {
-				t.Errorf("%s: got %v, want schema_too_old", what, err)
+			if !isTooOldFor(err, `"without"`) {
+				t.Errorf("%s: got %v, want schema_too_old for without", what, err)
 			}
 		}
 

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"errors"
 	"path/filepath"
 	"testing"
 
@@ -28,8 +27,8 @@ func TestResourcesNeedVersion3(t *testing.T) {
 		_, errs["type"] = c.Types.Put(ctx, "wide", api.JobTypeDefinition{Defaults: &api.TypeDefaults{Resources: gpu}}, client.Precondition{})
 		_, errs["step"] = c.Workflows.Put(ctx, "wide", []byte("{workflow: wide, steps: [{job: a, resources: {gpu: 1}}]}"), client.Precondition{})
 		for what, err := range errs {
-			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "schema_too_old" {
-				t.Errorf("%s: got %v, want schema_too_old", what, err)
+			if !isTooOldFor(err, `"resources"`) {
+				t.Errorf("%s: got %v, want schema_too_old for resources", what, err)
 			}
 		}
 	})
