@@ -58,6 +58,8 @@ type manifest struct {
 	PendingJob job.ID `json:"pending_job"`
 	// Version2 is nil for releases before 0.2.0.
 	Version2 *version2Work `json:"version2,omitempty"`
+	// Version3 is nil for releases before 0.3.0.
+	Version3 *version3Work `json:"version3,omitempty"`
 }
 
 const secretValue = "not a real password"
@@ -231,6 +233,9 @@ func TestFrozenDataSwitchesVersionAfterAnHour(t *testing.T) {
 func checkWorkResumes(t *testing.T, cluster *simtest.Cluster, want manifest) {
 	if want.Version2 != nil {
 		checkVersion2Work(t, cluster, want)
+	}
+	if want.Version3 != nil {
+		checkVersion3Work(t, cluster, want.Version3)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)

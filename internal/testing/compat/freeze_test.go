@@ -166,6 +166,7 @@ func createWork(t *testing.T, url, tokenPath string) manifest {
 	if durable.ID < 1<<32 {
 		t.Fatalf("the job has the ID %d, want one that needs more than 32 bits", durable.ID)
 	}
+	version3 := createVersion3Work(t, c, url, tokenPath)
 	version2 := createVersion2Work(t, c, url, tokenPath)
 	waitFor(t, "the job and the run to reach their waits", func() bool {
 		j, err := c.Jobs.Get(ctx, durable.ID)
@@ -174,5 +175,5 @@ func createWork(t *testing.T, url, tokenPath string) manifest {
 		check(t, err)
 		return j.State == job.Scheduled && len(r.Waiting) > 0
 	})
-	return manifest{WaitingJob: durable.ID, WaitingRun: run.ID, Version2: version2}
+	return manifest{WaitingJob: durable.ID, WaitingRun: run.ID, Version2: version2, Version3: version3}
 }
