@@ -49,6 +49,7 @@ var formatSources = []formatSource{
 	{dir: "agentconn/relay", tags: []string{"msg", "json"}},
 	{dir: "cluster/...", tags: []string{"msg", "json"}},
 	{dir: "server/internal/datadir", tags: []string{"json"}, numbers: true, names: true, paths: true},
+	{dir: "cli/internal/filewatch", onlyFile: "history.go", tags: []string{"json"}},
 	// Nodes also send these API types to each other.
 	{dir: "api", tags: []string{"json"}, onlyTypes: []string{"Member", "Memory", "Server", "SnapshotProgress", "Verification"}},
 
@@ -72,6 +73,8 @@ var formatSources = []formatSource{
 
 var (
 	formatNumberPattern = regexp.MustCompile(`Format(Byte|Version)$|^(file|layout|Protocol)Version$|^(encoding|field)[A-Z]`)
+	// optionGroupPattern matches the unions of model.OptionSet's members, which may grow. The members are listed.
+	optionGroupPattern = regexp.MustCompile(`^[A-Z][a-z]+Options$`)
 	// ignoredTypes are the integer types that are quantities, or whose values never leave the process.
 	ignoredTypes = []string{"Duration", "Time", "WriteAllowance", "class", "JobAction", "RolloutEvent", "RouteMask", "RunPhaseEvent"}
 )
@@ -195,6 +198,9 @@ func (f *formatListing) addProtocolValue(pkg string, spec *ast.ValueSpec) {
 func (f *formatListing) addNumber(pkg string, spec *ast.ValueSpec, object types.Object) {
 	c, ok := object.(*types.Const)
 	if !ok || c.Val().Kind() != constant.Int || c.Name() == "kindEnd" {
+		return
+	}
+	if optionGroupPattern.MatchString(c.Name()) {
 		return
 	}
 	named, isNamed := c.Type().(*types.Named)
