@@ -180,6 +180,8 @@ type jobScript struct {
 	// "fence" fields before sending them.
 	RawMessages []map[string]map[string]any `json:"send"`
 	RawResult   map[string]any              `json:"result"`
+	// RawIntervalMillis is the time between two of RawMessages.
+	RawIntervalMillis int `json:"every"`
 	// RawOptions holds the options with which rawAgent hands a new job back.
 	RawOptions map[string]any `json:"declare"`
 }
@@ -375,9 +377,16 @@ func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
 	if d.Attempt > 2 {
 		script = jobScript{} // ignore the script after two attempts, so that every job finishes
 	}
-	for _, m := range script.RawMessages {
-		for kind, fields := range m {
-			s.queueAttemptMessage(at, kind, fields)
+	for i, m := range script.RawMessages {
+		send := func() {
+			for kind, fields := range m {
+				s.queueAttemptMessage(at, kind, fields)
+			}
+		}
+		if delay := time.Duration(i*script.RawIntervalMillis) * time.Millisecond; delay > 0 {
+			time.AfterFunc(delay, func() { s.runOnLoop(ctx, send) })
+		} else {
+			send()
 		}
 	}
 	result := jsonObject{"outcome": "completed"}

@@ -31,18 +31,25 @@ var checkedScenarios = map[string][]checkedScenario{
 		failEarlyJobWithoutOrderingKey, warnEarlyJobWithoutUnique, keepBacklogRunning, repeatRequestAcrossDeployment,
 		followDeclarationInSchedule, deleteDeclaration,
 	},
-	"hand-backs": {handBackOptions, handBackInvalidOption, handBackCancelledJob, handBackAfterLostAttempt, handBackDisplacingKey},
-	"jobs":       {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
-	"locks":      {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
-	"ordering":   {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
-	"output":     {replaceOutputFromStep, stopOutputAtRawBytes},
-	"pauses":     {keepLongerPause, drainDuringTimedCordon},
-	"pins":       {retryPinnedJobFromFirstStep},
-	"rates":      {resumeUnderRateLimit, payRateForNewStarts},
-	"resources":  {takeResourcesFromEverySource},
-	"runs":       {signalOneWait, delayRetryOfCall, retryRejectedEvents},
-	"sagas":      {rollBackFailedSaga, rollBackCancelledSaga, resumeStoppedRollback, decideSaga, continueAfterRollback, keepKeysForChild},
-	"steps":      {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
+	"declared-options":   {takeEveryOptionInSchedule, rejectDeclaredDuplicates, blockTickByDeclaredKey, rerouteToDeclaredTask, denyDeclaredFailureHandler},
+	"enrollments":        {changeEnrollmentByKey},
+	"hand-backs":         {handBackOptions, handBackInvalidOption, handBackCancelledJob, handBackAfterLostAttempt, handBackDisplacingKey},
+	"jobs":               {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
+	"kept-keys":          {releaseKeptKeys, retryKeyKeeperOfSchedule, deleteScheduleDuringRollback},
+	"locks":              {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
+	"ordering":           {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
+	"output":             {replaceOutputFromStep, stopOutputAtRawBytes, replaceOutputTwice, evictOldOutput, deleteOutputAndLog, sendAfterResult, trimOutput},
+	"pauses":             {keepLongerPause, drainDuringTimedCordon},
+	"pins":               {retryPinnedJobFromFirstStep},
+	"rates":              {resumeUnderRateLimit, payRateForNewStarts},
+	"resources":          {takeResourcesFromEverySource},
+	"runs":               {signalOneWait, delayRetryOfCall, retryRejectedEvents},
+	"saga-cancellations": {cancelDuringSagaStep, replayBeforeRollback, forceCancelRollback, interruptCaughtRollback, cleanUpAroundSaga},
+	"saga-outcomes": {
+		endAfterRollback, listDoubts, rejectSagaRequests, repeatSagaMessages, resumeAfterCaughtError, failChildSagas, skipSagasInBulk,
+	},
+	"sagas": {rollBackFailedSaga, rollBackCancelledSaga, resumeStoppedRollback, decideSaga, continueAfterRollback, keepKeysForChild},
+	"steps": {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
 }
 
 func TestCheckedScenarios(t *testing.T) {
@@ -64,7 +71,10 @@ func runCheckedScenarios(t *testing.T, list ...checkedScenario) (log []*logRecor
 		if schema.NewestSupportedVersion > 1 { // with a token, the IDs start at a large number, which version 1 cannot store
 			s.adminToken = "the-admin-token-of-the-checked-scenarios"
 		}
-		s.addHandlers = s.handleTasks
+		s.addHandlers = func(a *agent.Agent) {
+			s.handleTasks(a)
+			s.handleScripts(a)
+		}
 		s.startCluster(1)
 		defer s.stop()
 		s.startAgent(mainAgent)
@@ -90,6 +100,8 @@ type scenarioRun struct {
 	*episode
 
 	brokenTasks sync.Map // the names of the tasks that fail permanently
+	scripts     sync.Map // by payload
+	scriptCount int
 
 	startsMu sync.Mutex
 	starts   []string

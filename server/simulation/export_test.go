@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"flag"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -30,7 +31,9 @@ func TestExportLogs(t *testing.T) {
 	for subject, list := range checkedScenarios {
 		exportLog(t, "checked-"+subject, runCheckedScenarios(t, list...))
 	}
-	exportLog(t, "checked-upgrade", runUpgradeScenario(t))
+	for version := range upgradeScenarios {
+		exportLog(t, fmt.Sprint("checked-upgrade-from-", version), runUpgradeScenario(t, version))
+	}
 }
 
 func exportLog(t *testing.T, name string, log []*logRecord) {

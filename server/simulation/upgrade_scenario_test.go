@@ -1,29 +1,42 @@
 package simulation
 
 import (
+	"context"
 	"net/http"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
 // TestUpgradeScenario is not parallel, because it changes schema.NewestSupportedVersion.
-func TestUpgradeScenario(t *testing.T) { runUpgradeScenario(t) }
+func TestUpgradeScenario(t *testing.T) {
+	for version := range upgradeScenarios {
+		runUpgradeScenario(t, version)
+	}
+}
 
-// runUpgradeScenario creates work under cluster version 1, and finishes it under the newest version.
-func runUpgradeScenario(t *testing.T) []*logRecord {
+// upgradeScenarios lists the scenarios by the cluster version at which they start. Each creates work, and returns
+// the function to call after the upgrade.
+var upgradeScenarios = map[int][]func(*scenarioRun) func(){
+	1: {upgradeOrderedJob, upgradeLimitedJob, upgradeTemplates, upgradeFailedChild, upgradeEditedJob, upgradeSleepingJob},
+	2: {upgradeDeclaredTask, upgradeKeptOutput, upgradeLockHolder, upgradeRateLimitedJob},
+}
+
+// runUpgradeScenario creates work under the given cluster version, and finishes it under the newest one.
+func runUpgradeScenario(t *testing.T, version int) []*logRecord {
 	t.Helper()
 	newest := schema.NewestSupportedVersion
 	defer func() { schema.NewestSupportedVersion = newest }()
-	schema.NewestSupportedVersion = 1
+	schema.NewestSupportedVersion = version
 
 	return runCheckedScenarios(t, func(s *scenarioRun) {
-		s.want("/v1/cluster", jsonObject{"cluster_version": 1})
-		s.wantRejection("/v1/jobs", withFields(newTask("ordered"), jsonObject{"ordering_key": "early"}), "schema_too_old")
+		s.want("/v1/cluster", jsonObject{"cluster_version": version})
 		s.post("/v1/queues/bulk/pause", nil)
 		var checks []func()
-		for _, prepare := range []func(*scenarioRun) func(){upgradeLimitedJob, upgradeTemplates, upgradeFailedChild, upgradeEditedJob, upgradeSleepingJob} {
+		for _, prepare := range upgradeScenarios[version] {
 			checks = append(checks, prepare(s))
 		}
 
@@ -38,8 +51,17 @@ func runUpgradeScenario(t *testing.T) []*logRecord {
 	})
 }
 
+func upgradeOrderedJob(s *scenarioRun) func() {
+	ordered := withFields(newTask("ordered"), jsonObject{"ordering_key": "early"})
+	s.wantRejection("/v1/jobs", ordered, "schema_too_old")
+
+	return func() {
+		s.submit(ordered)
+		s.wantStarts("ordered")
+	}
+}
+
 // upgradeLimitedJob checks that a job from version 1 keeps no lock between its attempts, which would block its child.
-// Like the functions below, it creates work and returns the function to call after the upgrade.
 func upgradeLimitedJob(s *scenarioRun) func() {
 	lock := withLock("old")
 	s.put("/v1/types/task.locked", jsonObject{"defaults": lock})
@@ -115,5 +137,76 @@ func upgradeSleepingJob(s *scenarioRun) func() {
 	return func() {
 		s.post(sleeping.path+"/promote", nil)
 		s.wantState("completed", sleeping)
+	}
+}
+
+// upgradeDeclaredTask checks that a worker's resources and options, and a schedule's share of them, are stored after the upgrade.
+func upgradeDeclaredTask(s *scenarioRun) func() {
+	declared := task.Definition[any, int]{Type: "declared", Priority: new(9), OrderingKey: "declared"}
+	s.startGoAgent(agent.Config{ID: "gpu", Slots: 1, Resources: []agent.Resource{{Name: "gpu", Units: 2}}}, func(a *agent.Agent) {
+		agent.Handle(a, declared, func(context.Context, *agent.Job[any]) (int, error) { return 0, nil })
+	})
+	time.Sleep(time.Second)
+	s.want("/v1/agents/gpu", jsonObject{"resources": nil})
+	s.put("/v1/schedules/declared", jsonObject{"expressions": "@yearly", "template": jsonObject{"type": declared.Type}})
+	s.post("/v1/schedules/declared/run", nil)
+	delayed := s.submit(jsonObject{"type": declared.Type, "delay": "1h"})
+
+	return func() {
+		s.want("/v1/agents/gpu", jsonObject{"resources": jsonObject{"gpu": 2}})
+		s.post(delayed.path+"/promote", nil)
+		s.want(delayed.path, jsonObject{"state": "completed", "priority": 9, "ordering_key": nil})
+
+		s.post("/v1/schedules/declared/run", nil)
+		s.want(s.list("jobs", "schedule=declared", 2)[1].path, jsonObject{"state": "completed", "ordering_key": "declared"})
+	}
+}
+
+// upgradeKeptOutput checks that a retry from a step of version 2 keeps the earlier output, which was not stored.
+func upgradeKeptOutput(s *scenarioRun) func() {
+	j := s.submitScript(func(ctx context.Context, j *agent.Job[string]) error {
+		_, err := agent.Step(ctx, "answer", func(context.Context) (any, error) { return nil, j.Send(j.Attempt) })
+		if err != nil || j.Attempt > 1 {
+			return err
+		}
+		return agent.Permanent(errPlanned)
+	})
+
+	return func() {
+		s.post(j.path+"/retry", jsonObject{"from": "answer"})
+		s.wantOutput(j, "2 2") // two missing bytes, and the second attempt's value
+	}
+}
+
+// upgradeLockHolder checks that only a job that is cancelled after the upgrade keeps its lock for its child.
+func upgradeLockHolder(s *scenarioRun) func() {
+	cancelBeforeRival := func(holder resource, lock jsonObject) {
+		s.submit(newTask("rival"), lock)
+		s.cancel(holder)
+	}
+	cancelBeforeRival(s.submitChildren(withLock("before"), scriptOf(blockFor(3*time.Second))), withLock("before"))
+	s.wantStarts("rival")
+
+	slowAfterSignal := scriptOf(awaitGo, blockFor(3*time.Second))
+	holder := s.submitChildren(withLock("after"), slowAfterSignal)
+	time.Sleep(3 * time.Second)
+
+	return func() {
+		s.post(s.child(holder, "children", 0).path+"/signals/go", nil)
+		cancelBeforeRival(holder, withLock("after"))
+		s.wantStarts("")
+		time.Sleep(3 * time.Second)
+		s.wantStarts("rival")
+	}
+}
+
+// upgradeRateLimitedJob checks that a job which was suspended at version 2 pays its rate limit once more.
+func upgradeRateLimitedJob(s *scenarioRun) func() {
+	limited := s.submitScript(scriptOf(awaitGo), onceAnHour("old"))
+
+	return func() {
+		s.post(limited.path+"/signals/go", nil)
+		s.wantState("pending", limited)
+		s.cancel(limited)
 	}
 }
