@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -54,7 +55,10 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 			n := c.StartStandalone()
 			settle()
 			c.startHoldingAgent(agent.Config{ID: "a", Log: slog.New(slog.NewTextHandler(&agentLog, nil))}, release)
-			settle() // the fencing token is a log index, so both clusters must write in the same order
+			// A fencing token is a log index, and the number of entries that a new cluster writes varies.
+			for i := 0; succeeds(n.Client.Cluster.Get(t.Context()))(t).Applied < 20; i++ {
+				mustSucceed(t, n.Client.Queues.Pause(t.Context(), "padding-"+strconv.Itoa(i), ""))
+			}
 			j := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "hold", MaxAttempts: 1, Payload: payload}))(t)
 			return n, c.awaitJobState(n, j.ID, job.Running)
 		}
