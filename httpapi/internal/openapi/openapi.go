@@ -206,7 +206,7 @@ func allErrorStatuses(rt *rest.Route) []int {
 	add(rt.HasParam("If-Match"), http.StatusPreconditionFailed)
 	add(rt.RequestBodyType != nil, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
 	add(rt.HasParam(rest.RequestIDHeader), http.StatusUnprocessableEntity, http.StatusGatewayTimeout)
-	add(!rt.ServedWithoutCluster, http.StatusServiceUnavailable)
+	add(!rt.ServedWithoutCluster || rt.IsRead(), http.StatusServiceUnavailable)
 	return result
 }
 
