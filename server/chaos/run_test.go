@@ -64,7 +64,7 @@ func runChaos(t *testing.T, o runOptions) {
 	took := h.waitForJobs(ctx)
 	h.waitForRuns(ctx)
 	stop()
-	h.logf("all jobs finished %s after the last fault", took.Round(time.Millisecond))
+	h.logf("waited %s for the jobs after the last fault", took.Round(time.Millisecond))
 	h.checkInvariants(ctx)
 	h.printSummary()
 }

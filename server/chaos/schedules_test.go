@@ -165,6 +165,10 @@ func (w *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t schedul
 	return w.create(ctx, r, t)
 }
 
+// maxOpenManualJobs bounds a schedule's backlog. Its jobs run one at a time, and each retry waits behind
+// the other workloads' jobs, so the backlog could otherwise grow throughout a soak.
+const maxOpenManualJobs = 5
+
 // run creates a schedule and performs its periodic action until ctx is done.
 func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase, number uint64) {
 	r := rand.New(rand.NewPCG(seed, 500+number))
@@ -174,7 +178,11 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 		case actionNone:
 		case actionRunManually:
 			w.retryUntilDone(ctx, r, "manually running schedule "+t.name, func(ctx context.Context, c *client.Client) error {
-				_, err := c.Schedules.Run(ctx, t.name, "chaos")
+				schedule, err := c.Schedules.Get(ctx, t.name)
+				if err != nil || schedule.Open >= maxOpenManualJobs {
+					return err
+				}
+				_, err = c.Schedules.Run(ctx, t.name, "chaos")
 				return err
 			})
 		case actionPause:
