@@ -77,7 +77,7 @@ func TestRelatedRescueFilesOmitOtherClustersInTempDir(t *testing.T) {
 		}
 	}
 
-	inTemp := filepath.Join(os.TempDir(), "data")
+	inTemp := filepath.Join(os.Getenv("TMPDIR"), "data")
 	save(inTemp, "A")
 	save(inTemp, "B")
 	want(d.path)
