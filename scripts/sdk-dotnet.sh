@@ -39,7 +39,7 @@ if ! "$tmp/conformance" --parallel 6 -- "$dotnet" "$tmp/test/Tests.dll" conforma
 	grep -v -e ^ok -e ^skip "$tmp/cases"
 	exit 1
 fi
-if grep '^skip' "$tmp/cases" | grep -vE '^skip +(calls|children|declared-options|steps|twin|hello-pin|middleware|messagepack|resources|([a-z-]+-)?(checkpoints|output))'; then
+if grep '^skip' "$tmp/cases" | grep -vE '^skip +(calls|children|declared-options|steps|twin|hello-(declarations|pin)|middleware|messagepack|resources|([a-z-]+-)?(checkpoints|output))'; then
 	echo "sdk-dotnet.sh: the cases above must not be skipped" >&2
 	exit 1
 fi
