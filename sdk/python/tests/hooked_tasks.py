@@ -18,7 +18,8 @@ log.addHandler(logging.handlers.MemoryHandler(100, target=logging.FileHandler("a
 log.warning("imported")
 
 sentry_sdk.init(
-    integrations=[LoggingIntegration(event_level=logging.ERROR)],
+    # During a slow start, Sentry would connect to send the INFO lines, and each worker would import the app again.
+    integrations=[LoggingIntegration(level=logging.WARNING, event_level=logging.ERROR)],
     auto_enabling_integrations=False,
     _experiments={"transport_compression_level": 0},
 )
