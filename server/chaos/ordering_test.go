@@ -19,6 +19,8 @@ import (
 const (
 	orderedJobType   = "ordered"
 	orderingKeyCount = 4
+	// maxOrderedBacklog limits the unfinished jobs, which could otherwise grow throughout a soak.
+	maxOrderedBacklog = 100
 )
 
 // submitOrdered submits bursts of jobs with an ordering key until ctx is done. It also cancels some of
@@ -28,6 +30,10 @@ func (ha *harness) submitOrdered(ctx context.Context) {
 	failed := client.ListOptions{Filter: client.Filter{States: []job.State{job.Failed}, Types: []string{orderedJobType}}, Limit: 5}
 	for ctxutil.Sleep(ctx, time.Duration(200+r.IntN(400))*time.Millisecond) {
 		c := ha.jobWorkload.newShuffledClient(r, credentials.operator)
+		if hasOrderedBacklog(ctx, c) {
+			continue
+		}
+
 		key := fmt.Sprint("customer-", r.IntN(orderingKeyCount))
 		for range 1 + r.IntN(4) {
 			j, err := c.Submit(ctx, newOrderedSubmission(r, key))
@@ -45,14 +51,26 @@ func (ha *harness) submitOrdered(ctx context.Context) {
 	}
 }
 
-// newOrderedSubmission returns a job that later jobs would overtake if it had no ordering key.
+func hasOrderedBacklog(ctx context.Context, c *client.Client) bool {
+	unfinished := client.ListOptions{Filter: client.Filter{States: activeStates, Types: []string{orderedJobType}}, Limit: maxOrderedBacklog}
+	count := 0
+	for _, err := range c.Jobs.List(ctx, unfinished) {
+		if err == nil {
+			count++
+		}
+	}
+	return count == maxOrderedBacklog
+}
+
+// newOrderedSubmission returns a job that later jobs would overtake if it had no ordering key. Its priority is
+// above the default, because the other workloads keep all slots busy and would starve it, and with it its key.
 func newOrderedSubmission(r *rand.Rand, key string) api.Submission {
 	behaviors := []string{"slow", "slow", "slow", "flaky", "bad"}
 	return api.Submission{
 		Type:        orderedJobType,
 		OrderingKey: key,
 		Payload:     workPayload{Behavior: behaviors[r.IntN(len(behaviors))], SleepSteps: r.IntN(4)},
-		Priority:    new(1 + r.IntN(9)),
+		Priority:    new(job.DefaultPriority + 1 + r.IntN(job.MaxPriority-job.DefaultPriority)),
 		Delay:       time.Duration(r.IntN(3)) * 100 * time.Millisecond,
 		Retry:       api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond},
 		MaxAttempts: 20,
