@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	_ "modernc.org/sqlite"
 )
@@ -21,6 +22,24 @@ func openDatabase(data string) (*sql.DB, error) {
 		return nil, err
 	}
 	return sql.Open("sqlite", "file:"+filepath.Join(data, "db", strings.TrimSpace(string(current)), "state.db")+"?mode=ro")
+}
+
+// slowestCopyRate is in bytes per second. When the workloads and a backup saturate two cores, copying and
+// verifying a database is about twice as fast.
+const slowestCopyRate = 2 << 20
+
+// timeToCopyDatabase returns how long a node may take to install a copy of the cluster's largest database.
+func (c *cluster) timeToCopyDatabase() time.Duration {
+	var largest int64
+	for _, n := range c.nodes {
+		files, _ := filepath.Glob(filepath.Join(n.dataDir(), "db", "gen-*", "state.db"))
+		for _, file := range files {
+			if info, err := os.Stat(file); err == nil {
+				largest = max(largest, info.Size())
+			}
+		}
+	}
+	return time.Duration(largest/slowestCopyRate) * time.Second
 }
 
 // checkDatabase runs SQLite's integrity check on the database of a stopped node.

@@ -307,8 +307,10 @@ func (c *cluster) awaitLeader(ctx context.Context, limit time.Duration) (*node, 
 	return nil, fmt.Errorf("no leader after %s", limit)
 }
 
-// waitReady waits until the node's readiness check succeeds.
+// waitReady waits until the node's readiness check succeeds. The node may need a copy of the database,
+// which grows throughout a soak, so the time for that copy is added to the limit.
 func (c *cluster) waitReady(ctx context.Context, n *node, limit time.Duration) error {
+	limit += c.timeToCopyDatabase()
 	end := time.Now().Add(limit)
 	var last error
 	for time.Now().Before(end) && ctx.Err() == nil {
