@@ -148,3 +148,25 @@ func TestHungDisk(t *testing.T) {
 		})
 	}
 }
+
+// TestHungDiskOfIdleNodes checks that nodes whose disks hang do not offer to take over, even if they have
+// had nothing to write.
+func TestHungDiskOfIdleNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes := newFaultyDiskCluster(t, 3)
+		leader := nodes[0]
+		if !leader.membership.OthersCanTakeOver(t.Context()) {
+			t.Fatal("healthy followers cannot take over")
+		}
+
+		hold := make(chan struct{})
+		defer close(hold)
+		for _, n := range nodes[1:] {
+			faultyDisk(n).writeGate.Store(&hold)
+		}
+		if leader.membership.OthersCanTakeOver(t.Context()) {
+			t.Error("followers with hung disks can take over")
+		}
+	})
+}

@@ -96,8 +96,8 @@ func (m *Manager) storeSightings(s sightings) error {
 }
 
 // OthersCanTakeOver reports whether the cluster would accept writes without this node. Each other voter
-// must write to its disk to count: the nodes may share their storage, and the followers of a leader with
-// a hung disk receive no entries that would reveal the state of their own disks.
+// must write to its disk to count: the nodes may share their storage, and another node may not have
+// noticed the hang, because it is idle or started its write later.
 func (m *Manager) OthersCanTakeOver(ctx context.Context) bool {
 	r := m.node.Raft()
 	if r == nil || m.cfg.Peers == nil {
