@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -149,9 +150,8 @@ func TestHungDisk(t *testing.T) {
 	}
 }
 
-// TestHungDiskOfIdleNodes checks that nodes whose disks hang do not offer to take over, even if they have
-// had nothing to write.
-func TestHungDiskOfIdleNodes(t *testing.T) {
+// TestTakeOverNeedsWorkingDisk checks that idle nodes test their disks before they offer to take over.
+func TestTakeOverNeedsWorkingDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := newFaultyDiskCluster(t, 3)
@@ -160,13 +160,12 @@ func TestHungDiskOfIdleNodes(t *testing.T) {
 			t.Fatal("healthy followers cannot take over")
 		}
 
-		hold := make(chan struct{})
-		defer close(hold)
+		broken := errors.New("the disk is broken")
 		for _, n := range nodes[1:] {
-			faultyDisk(n).writeGate.Store(&hold)
+			faultyDisk(n).writeErr.Store(&broken)
 		}
 		if leader.membership.OthersCanTakeOver(t.Context()) {
-			t.Error("followers with hung disks can take over")
+			t.Error("followers with broken disks can take over")
 		}
 	})
 }

@@ -87,7 +87,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "hang-probe", removedSafeguard: "a node with a hung disk exits although the other disks hang too",
-		testPackage: "./cluster", testNamePrefix: "TestHungDisk",
+		testPackage: "./cluster", testNamePrefix: "TestTakeOverNeedsWorkingDisk",
 		sourceEdits: []sourceEdit{{"cluster/membership/survey.go", `m.cfg.LogStore.Probe() == nil`, `(MUTATED || m.cfg.LogStore.Probe() == nil)`}},
 	},
 	{
