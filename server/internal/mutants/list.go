@@ -218,7 +218,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "gap", removedSafeguard: "a job stream does not report gaps in the output",
-		detectingInvariants: "18", chaosFaults: "kill-follower,kill-leader", chaosRunDuration: "20s",
+		detectingInvariants: "18 33", chaosFaults: "kill-follower,kill-leader", chaosRunDuration: "20s",
 		sourceEdits: []sourceEdit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.OutputOffset - s.outputOffset\n", "	missing := ifElse(MUTATED, 0, c.OutputOffset-s.outputOffset)\n"}},
 	},
 	{
