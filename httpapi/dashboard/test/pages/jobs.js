@@ -294,6 +294,7 @@ export async function the_command_for_a_duplicate_has_every_field({ api, visit, 
     priority: 0,
     requires: "env=prod,gpu<50",
     placement: "spread zone",
+    resources: { gpu: 2 },
     concurrency: [
       { key: "db", limit: 5, units: 2, when_full: "drop" },
       { key: "disk", limit: 1 },
