@@ -253,6 +253,7 @@ export async function a_double_click_or_enter_acts_once(t) {
   const { writes, stop } = await interceptWrites(t, reject);
   await visit("secrets");
   await button("Delete").focus();
+  await page.keyboard.press("Shift"); // so that the next Enter does not count as a repeat of the last form's
   await page.keyboard.down("Enter");
   await dialog.waitFor();
   await page.keyboard.down("Enter");
