@@ -44,7 +44,7 @@ const (
 	SuspendedAfter = 2
 )
 
-// Cluster version 3.
+// Cluster version 3, released in 0.3.0.
 const (
 	// KeptKeys lets a finished job keep its locks and its ordering key until its descendants have finished.
 	KeptKeys = 3
