@@ -99,9 +99,14 @@ at_bound() { PATH=$tmp/$1/bin:$PATH run "$2"; }
 # Files that finish faster than pytest starts share a process.
 unit_tests=test_deferred_annotations,test_imports,test_log,test_loops,test_retry_cases,test_sentry_masking,test_submission,test_testing,test_transport,test_units
 
+# Each of these suites runs many processes against deadlines, so they must not overlap.
+protocol_suites=("run test_conformance" "connection_faults "{sync,async} random_handlers)
+serial_steps=()
+
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_resources,test_stopped_work,test_streaming" "run $unit_tests" format lint)
+	serial_steps=("${protocol_suites[@]}")
+	steps=(random_handlers_without_node types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_resources,test_stopped_work,test_streaming" "run $unit_tests" format lint)
 elif [[ ${1-} == --runtimes ]]; then
 	steps=("on_runtime "{3.14,3.15}" "{asyncio,uvloop,coverage})
 elif [[ ${1-} == --bounds ]]; then
@@ -112,11 +117,12 @@ elif [[ ${1-} == --bounds ]]; then
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
-	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery_faults,faults,isolation}" "{1,2}" 2")
+	serial_steps=("${protocol_suites[@]}")
+	steps=(random_handlers_without_node types "run test_"{celery_faults,faults,isolation}" "{1,2}" 2")
 	steps+=("run test_"{task_worker,leftovers} format lint "run $unit_tests")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)
-		[[ "${steps[*]} " == *"$name"[,\ ]* ]] || steps+=("run $name")
+		[[ "${serial_steps[*]} ${steps[*]} " == *"$name"[,\ ]* ]] || steps+=("run $name")
 	done
 fi
 
@@ -132,7 +138,17 @@ report() {
 export tmp
 export -f format lint types random_handlers random_handlers_without_node connection_faults run on_runtime at_bound report
 
+# report_all N STEP... runs the steps, at most N at a time.
+report_all() {
+	# shellcheck disable=SC2016 # the inner shell expands it
+	if (($# > 1)); then printf '%s\0' "${@:2}" | xargs -0 -n 1 -P "$1" bash -c 'report "$0"'; fi
+}
+
+report_all 1 "${serial_steps[@]}" &
+serial=$!
+status=0
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.
-# shellcheck disable=SC2016 # the inner shell expands it
-printf '%s\0' "${steps[@]}" | xargs -0 -n 1 -P $((3 * $(getconf _NPROCESSORS_ONLN))) bash -c 'report "$0"'
+report_all $((2 * $(getconf _NPROCESSORS_ONLN))) "${steps[@]}" || status=1
+wait "$serial" || status=1
+exit $status

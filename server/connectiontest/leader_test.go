@@ -26,14 +26,6 @@ func follow(leader *proxy) fault {
 	}
 }
 
-// enqueueUntilReceived enqueues jobs until one of them goes to p.
-func (d *driver) enqueueUntilReceived(p *proxy, payload string) {
-	p.eventually("an enqueue at "+p.addr, func() bool {
-		d.expect(payload, "")
-		return len(p.matching(payload)) > 0
-	})
-}
-
 // firstTries counts the requests with the payload that reached p before they reached other. If the node is slow, a
 // client rightly hedges to any address.
 func (p *proxy) firstTries(payload string, other *proxy) int {
@@ -49,7 +41,12 @@ func startOnLeader(s *scenario) (d *driver, follower, leader *proxy) {
 	follower, leader = s.newProxy(), s.newProxy()
 	follower.setFault(follow(leader))
 	d = s.start("client", follower.url()+","+leader.url())
-	d.enqueueUntilReceived(leader, "moving")
+	// If the node is slow, a request reaches both addresses, and the client may continue with either.
+	s.eventually("an enqueue that only the leader receives", func() bool {
+		forwarded := len(follower.matching("moving"))
+		d.expect("moving", "")
+		return len(follower.matching("moving")) == forwarded
+	})
 	return d, follower, leader
 }
 

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -47,6 +48,7 @@ func TestDriverProcess(t *testing.T) {
 // runWithProcesses runs all cases concurrently, regardless of -parallel, because they mostly wait.
 func runWithProcesses(t *testing.T, cases []testCase, command []string) {
 	node := servertest.Start(t)
+	startingClients := make(chan struct{}, runtime.GOMAXPROCS(0))
 	var wg sync.WaitGroup
 	for _, c := range cases {
 		wg.Go(func() {
@@ -54,6 +56,7 @@ func runWithProcesses(t *testing.T, cases []testCase, command []string) {
 				s := &scenario{
 					t: t, nodeURL: node.URL, httpClient: &http.Client{Transport: new(http.Transport)}, slack: 10 * time.Second,
 					listen: new(net.ListenConfig).Listen, freeAddr: func() string { return processtest.FreeAddr(t) },
+					startingClients: startingClients,
 				}
 				s.launch = func(mode string, env []string, stderr io.Writer) (io.Writer, io.Reader) {
 					return s.startProcess(append(slices.Clone(command), mode), env, stderr)
@@ -76,6 +79,9 @@ type scenario struct {
 	launch func(mode string, env []string, stderr io.Writer) (stdin io.Writer, stdout io.Reader)
 	// slack is how much later than specified an event may occur.
 	slack time.Duration
+	// startingClients is a semaphore, or nil in virtual time. Without it, dozens of starting interpreters would
+	// starve the node and the clients that are already running.
+	startingClients chan struct{}
 
 	namespace, dir string
 	// node bypasses the proxies.
@@ -158,6 +164,10 @@ func (s *scenario) start(mode, addrs string, env ...string) *driver {
 		env = slices.Delete(env, i, i+1)
 	} else {
 		env = slices.Insert(env, 0, "ORRERY_ENQUEUE_TIMEOUT=60s")
+	}
+	if mode == "client" && s.startingClients != nil {
+		s.startingClients <- struct{}{}
+		defer func() { <-s.startingClients }()
 	}
 	d.stdin, stdout = s.launch(mode, append(env, "ORRERY_ADDR="+addrs), d.stderr)
 	go func() {

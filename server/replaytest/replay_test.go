@@ -63,6 +63,9 @@ func TestAgentProcess(t *testing.T) {
 		t.Skip("needs an agent's command; run scripts/sdk-python.sh or scripts/sdk-node.sh")
 	}
 	node := servertest.Start(t)
+	// A lease that expires on a busy machine would repeat effects that the predictions count only once.
+	_, err := node.Settings.Patch(t.Context(), client.SettingsChange{Values: map[string]string{"lease": "10m"}})
+	testenv.NoError(t, err)
 	p := &proxy{nodeURL: node.URL}
 	server := httptest.NewServer(p.handler())
 	t.Cleanup(server.Close)

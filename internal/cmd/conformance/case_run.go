@@ -18,6 +18,9 @@ import (
 // interpreters start slowly.
 const agentStartTimeout = time.Minute
 
+// agentExitTimeout is how long the agent's process has to exit. Those interpreters also stop slowly.
+const agentExitTimeout = time.Minute
+
 // caseRun is the state of a running case: two fake nodes, their simulated leader and the agent's
 // process. Only one goroutine uses a caseRun. The nodes send their connection events to that
 // goroutine over a channel.

@@ -368,7 +368,7 @@ func terminateProcess(_ context.Context, r *caseRun, _ []string) error {
 }
 
 func expectCleanExit(ctx context.Context, r *caseRun, _ []string) error {
-	err := r.awaitOrViolation(ctx, r.stepTimeout, "the agent to exit", func() (bool, error) {
+	err := r.awaitOrViolation(ctx, agentExitTimeout, "the agent to exit", func() (bool, error) {
 		return chanutil.IsClosed(r.agentProcess.exited), nil
 	})
 
