@@ -55,6 +55,9 @@ type chartRow struct {
 func (r *results) chartRows() (rows []chartRow) {
 	for _, g := range groups {
 		for _, sys := range g.systems[1:] {
+			if sys.isVariant {
+				continue
+			}
 			i := slices.IndexFunc(rows, func(c chartRow) bool { return c.system.name == sys.name })
 			if i < 0 {
 				i = len(rows)
@@ -133,7 +136,7 @@ func (c *chart) drawRow(top int, row chartRow) {
 	}
 }
 
-// renderChart returns an image with a dot for every ratio of rates in the document's tables.
+// renderChart returns an image with a dot for every ratio to another system's rate in the document's tables.
 func (r *results) renderChart() string {
 	rows := r.chartRows()
 	c := &chart{span: 1}

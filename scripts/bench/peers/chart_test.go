@@ -13,6 +13,8 @@ func TestChartShowsWinsAndLossesAlike(t *testing.T) {
 		{row: row{cloudProfile, "single", "orrery"}, Rate: 1600},
 		{row: row{cloudProfile, "single", "nats"}, Rate: 100},
 		{row: row{cloudProfile, "single", "river"}, Failed: true},
+		{row: row{localProfile, "single", "orrery3"}, Rate: 100},
+		{row: row{localProfile, "single", "orrery3-balanced"}, Rate: 50},
 		{row: row{localProfile, "latency", "orrery"}, Rate: 100, P50Millis: 1},
 		{row: row{localProfile, "latency", "river"}, Rate: 100, P50Millis: 2},
 	}}

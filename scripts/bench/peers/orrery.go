@@ -21,7 +21,9 @@ func orrerySystem(name string, nodes int) system {
 
 // balancedOrrerySystem gives each client one node's address. As behind a load balancer, it cannot prefer the leader.
 func balancedOrrerySystem(name string, nodes int) system {
-	return newOrrerySystem(name, "Orrery, one address for each client", nodes, 1)
+	sys := newOrrerySystem(name, "Orrery, one address for each client", nodes, 1)
+	sys.isVariant = true
+	return sys
 }
 
 func newOrrerySystem(name, title string, nodes, addrsPerClient int) system {

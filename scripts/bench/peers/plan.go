@@ -73,6 +73,8 @@ type system struct {
 	name, title string
 	// durability describes where a job is when its submission is acknowledged.
 	durability string
+	// isVariant marks another configuration of Orrery, which the chart omits.
+	isVariant bool
 	// note, if not nil, returns a remark about how the system runs a shape. If supported is false,
 	// the system has no equivalent feature and is not measured.
 	note func(shape) (text string, supported bool)
