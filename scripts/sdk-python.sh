@@ -151,4 +151,4 @@ status=0
 # of CPU time, and their short leases would expire.
 report_all $((2 * $(getconf _NPROCESSORS_ONLN))) "${steps[@]}" || status=1
 wait "$serial" || status=1
-exit $status
+((status == 0))
