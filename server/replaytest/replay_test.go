@@ -64,7 +64,8 @@ func TestAgentProcess(t *testing.T) {
 	}
 	node := servertest.Start(t)
 	// A lease that expires on a busy machine would repeat effects that the predictions count only once.
-	_, err := node.Settings.Patch(t.Context(), client.SettingsChange{Values: map[string]string{"lease": "10m"}})
+	// A much longer one would space the heartbeats further apart than programTimeout.
+	_, err := node.Settings.Patch(t.Context(), client.SettingsChange{Values: map[string]string{"lease": "1m"}})
 	testenv.NoError(t, err)
 	p := &proxy{nodeURL: node.URL}
 	server := httptest.NewServer(p.handler())
