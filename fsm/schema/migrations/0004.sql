@@ -1,0 +1,2 @@
+-- Cluster version 4 changes no table. The package internal/gate lists its features.
+SELECT 1;
