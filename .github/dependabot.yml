@@ -2,19 +2,21 @@ version: 2
 
 updates:
   - package-ecosystem: gomod
-    directories: [/, /sdk/relay, /scripts/integration/tracing/collector, /scripts/bench/peers]
+    directories:
+      - /
+      - /api
+      - /internal/shared
+      - /scripts/bench/peers
+      - /scripts/integration/tracing/collector
+      - /sdk/go
+      - /sdk/go/otelorrery
+      - /sdk/relay
     schedule: {interval: weekly}
     cooldown: {default-days: 7}
     ignore:
       - dependency-name: github.com/orrery-io/orrery*
     groups:
       go: {update-types: [minor, patch]}
-
-  # Raising a requirement of the Go SDK upgrades every application, so allow only security updates.
-  - package-ecosystem: gomod
-    directories: [/api, /internal/shared, /sdk/go, /sdk/go/otelorrery]
-    schedule: {interval: weekly}
-    open-pull-requests-limit: 0
 
   - package-ecosystem: npm
     directories:

@@ -3,15 +3,15 @@ module github.com/orrery-io/orrery/sdk/go
 go 1.27.0
 
 require (
-	github.com/coder/websocket v1.8.14
+	github.com/coder/websocket v1.8.17
 	github.com/orrery-io/orrery/api v0.3.0
 	github.com/orrery-io/orrery/internal/shared v0.3.0
 )
 
 require (
-	github.com/philhofer/fwd v1.2.0 // indirect
-	github.com/tinylib/msgp v1.4.0 // indirect
-	golang.org/x/text v0.14.0 // indirect
+	github.com/philhofer/fwd v1.2.1 // indirect
+	github.com/tinylib/msgp v1.6.5 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
 
 replace (
