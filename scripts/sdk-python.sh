@@ -6,10 +6,8 @@
 #   scripts/sdk-python.sh             run all checks and tests
 #   scripts/sdk-python.sh --short     run the checks and the main tests
 #   scripts/sdk-python.sh test_agent  run only these tests
-#   scripts/sdk-python.sh --runtimes  run the step tests on the oldest and newest Python, with uvloop
-#                                     and under coverage.py (needs micromamba)
-#   scripts/sdk-python.sh --bounds    test with the lowest dependencies on the oldest Python, and with
-#                                     the highest on the newest (needs micromamba)
+#   scripts/sdk-python.sh --runtimes  run the step tests with uvloop and under coverage.py
+#   scripts/sdk-python.sh --bounds    test with the lowest and the highest dependencies (needs micromamba)
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 adds the combinations that mostly repeat other tests.
@@ -73,23 +71,23 @@ run() {
 	PYTHONPATH=$PWD:$PWD/tests python -m pytest -q --shard="${2:-1}/${3:-1}" "${names[@]/%/.py}"
 }
 
-# on_runtime VERSION asyncio|uvloop|coverage runs the tests of durable steps.
+# on_runtime asyncio|uvloop|coverage runs the tests of durable steps.
 on_runtime() {
 	local env
-	env=$(../../scripts/python-env.sh sdk/python/requirements-runtimes.txt "$1") || return
-	PATH=$env/bin:$PATH ORRERY_TEST_RUNTIME=$2 run test_children,test_discarded_results,test_durable,test_testing
+	env=$(../../scripts/python-env.sh sdk/python/requirements-runtimes.txt) || return
+	PATH=$env/bin:$PATH ORRERY_TEST_RUNTIME=$1 run test_children,test_discarded_results,test_durable,test_testing
 }
 
-# install_bound VERSION lowest|highest creates an environment for at_bound.
+# install_bound lowest|highest creates an environment for at_bound.
 install_bound() {
 	local python uv
-	python=$(../../scripts/python-env.sh sdk/python/requirements-runtimes.txt "$1")/bin/python
+	python=$(../../scripts/python-env.sh sdk/python/requirements-runtimes.txt)/bin/python
 	uv=$(../../scripts/tool.sh uv)
-	../../scripts/lib/python-pins.sh "$python" "$2" >"$tmp/$2.txt"
-	echo "$2, on Python $1: $(xargs <"$tmp/$2.txt")"
+	../../scripts/lib/python-pins.sh "$python" "$1" >"$tmp/$1.txt"
+	echo "$1: $(xargs <"$tmp/$1.txt")"
 
-	"$uv" venv --quiet --python "$python" "$tmp/$2"
-	"$uv" pip install --quiet --python "$tmp/$2" --requirement "$tmp/$2.txt" \
+	"$uv" venv --quiet --python "$python" "$tmp/$1"
+	"$uv" pip install --quiet --python "$tmp/$1" --requirement "$tmp/$1.txt" \
 		gevent hypothesis msgpack opentelemetry-sdk 'psycopg[binary]' pytest pyyaml sentry-sdk sqlalchemy
 }
 
@@ -108,10 +106,10 @@ if [[ ${1-} == --short ]]; then
 	serial_steps=("${protocol_suites[@]}")
 	steps=(random_handlers_without_node types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_resources,test_stopped_work,test_streaming" "run $unit_tests" format lint)
 elif [[ ${1-} == --runtimes ]]; then
-	steps=("on_runtime "{3.14,3.15}" "{asyncio,uvloop,coverage})
+	steps=("on_runtime "{asyncio,uvloop,coverage})
 elif [[ ${1-} == --bounds ]]; then
-	install_bound 3.14 lowest
-	install_bound 3.15 highest
+	install_bound lowest
+	install_bound highest
 	groups=(test_{celery_faults,celery,agent,task_worker} "test_django,test_django_transactions" "test_client,test_client_sharing,test_transport" "test_tasks,test_tracing,test_values")
 	steps=("${groups[@]/#/at_bound lowest }" "${groups[@]/#/at_bound highest }")
 elif (($# > 0)); then

@@ -3,8 +3,8 @@
 # Installs the Python SDK as users do, and tests it outside the source tree. Needs micromamba.
 #
 # The wheel is tested with only its declared dependencies, and in the Django and FastAPI examples.
-# Then the README's example runs for each combination of the oldest and newest Python, the lowest and
-# highest dependencies, pip and uv, and a clone without extras and the wheel with them.
+# Then the README's example runs for each combination of the lowest and highest dependencies, pip and uv,
+# and a clone without extras and the wheel with them.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 
@@ -104,25 +104,23 @@ for example in django fastapi; do
 	check_types
 done
 
-for version in 3.14 3.15; do
-	python=$("$repo/scripts/python-env.sh" sdk/python/requirements-runtimes.txt "$version")/bin/python
-	for bound in lowest highest; do
-		# pip cannot select the lowest versions itself. The highest are left to each installer.
-		constraints=$tmp/$version-$bound.txt
-		if [[ $bound == lowest ]]; then "$repo/scripts/lib/python-pins.sh" "$python" lowest; fi >"$constraints"
+python=$("$repo/scripts/python-env.sh" sdk/python/requirements-runtimes.txt)/bin/python
+for bound in lowest highest; do
+	# pip cannot select the lowest versions itself. The highest are left to each installer.
+	constraints=$tmp/$bound.txt
+	if [[ $bound == lowest ]]; then "$repo/scripts/lib/python-pins.sh" "$python" lowest; fi >"$constraints"
 
-		for installer in pip uv; do
-			echo "Python $version, $bound dependencies, $installer: the clone"
-			clone "$tmp/$version-$bound-$installer-clone"
-			cd "$tmp/$version-$bound-$installer-clone"
-			install "$python" "$installer" --constraint "$constraints" ./sdk/python
-			run_readme_example
+	for installer in pip uv; do
+		echo "$bound dependencies, $installer: the clone"
+		clone "$tmp/$bound-$installer-clone"
+		cd "$tmp/$bound-$installer-clone"
+		install "$python" "$installer" --constraint "$constraints" ./sdk/python
+		run_readme_example
 
-			echo "Python $version, $bound dependencies, $installer: the wheel with its extras"
-			cd "$(mktemp -d -p "$tmp")"
-			install "$python" "$installer" --constraint "$constraints" "${wheel}[celery,django,opentelemetry,reload]"
-			import_extras
-			run_readme_example
-		done
+		echo "$bound dependencies, $installer: the wheel with its extras"
+		cd "$(mktemp -d -p "$tmp")"
+		install "$python" "$installer" --constraint "$constraints" "${wheel}[celery,django,opentelemetry,reload]"
+		import_extras
+		run_readme_example
 	done
 done

@@ -1,21 +1,36 @@
 """Alternates between the systems, and prints the median of each figure. Run it through resources.sh."""
 
 import argparse
+import json
+import os
 import statistics
+import subprocess
 import sys
 from collections import defaultdict
 from collections.abc import Callable
-from contextlib import AbstractContextManager
 from dataclasses import astuple
+from functools import partial
+from pathlib import Path
 
 import mix
 import on_orrery
-import on_ray
 
-SYSTEMS: dict[str, Callable[[], AbstractContextManager[mix.Submit]]] = {
-    "Orrery": on_orrery.cluster,
-    "Ray": lambda: on_ray.cluster(reuse_workers=False),
-    "Ray, reusing its workers": lambda: on_ray.cluster(reuse_workers=True),
+
+def run_on_orrery(jobs: int, seed: int) -> mix.Figures:
+    with on_orrery.cluster() as submit:
+        return mix.summarize(mix.run(submit, jobs, seed))
+
+
+def run_on_ray(jobs: int, seed: int, *, workers: str) -> mix.Figures:
+    """Uses another interpreter, because Ray and Orrery's SDK support no common version of Python."""
+    argv = [os.environ["RAY_PYTHON"], str(Path(__file__).with_name("on_ray.py")), str(jobs), str(seed), workers]
+    return mix.Figures(*json.loads(subprocess.check_output(argv).splitlines()[-1]))
+
+
+SYSTEMS: dict[str, Callable[[int, int], mix.Figures]] = {
+    "Orrery": run_on_orrery,
+    "Ray": partial(run_on_ray, workers="new"),
+    "Ray, reusing its workers": partial(run_on_ray, workers="reused"),
 }
 
 
@@ -28,9 +43,8 @@ def main() -> None:
 
     results: dict[str, list[mix.Figures]] = defaultdict(list)
     for _ in range(options.rounds):
-        for name, cluster in SYSTEMS.items():
-            with cluster() as submit:
-                results[name].append(mix.summarize(mix.run(submit, options.jobs, options.seed)))
+        for name, run in SYSTEMS.items():
+            results[name].append(run(options.jobs, options.seed))
             print(name, results[name][-1], file=sys.stderr)
 
     print(

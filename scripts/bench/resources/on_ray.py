@@ -1,8 +1,14 @@
-"""Runs the mix as Ray tasks, with a Ray node for each machine."""
+"""Runs the mix as Ray tasks, with a Ray node for each machine, and prints its figures as a JSON array.
 
+Usage: on_ray.py JOBS SEED new|reused
+"""
+
+import json
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import astuple
 
 import mix
 import ray
@@ -31,3 +37,10 @@ def cluster(*, reuse_workers: bool) -> Iterator[mix.Submit]:
     finally:
         ray.shutdown()
         nodes.shutdown()
+
+
+if __name__ == "__main__":
+    jobs, seed, workers = sys.argv[1:]
+    with cluster(reuse_workers=workers == "reused") as submit:
+        figures = mix.summarize(mix.run(submit, int(jobs), int(seed)))
+    print(json.dumps(astuple(figures)))

@@ -13,10 +13,11 @@ set -euo pipefail
 ORRERY_BINARY=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
-env=$(scripts/python-env.sh scripts/bench/resources/requirements.txt 3.14) # Ray has no build for Python 3.15
+env=$(scripts/python-env.sh)
+RAY_PYTHON=$(scripts/python-env.sh scripts/bench/resources/requirements.txt 3.14)/bin/python # Ray has no build for Python 3.15
 
 unset ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE CUDA_VISIBLE_DEVICES
-export ORRERY_BINARY PYTHONPATH=$PWD/sdk/python:$PWD/scripts/bench/resources RAY_USAGE_STATS_ENABLED=0
+export ORRERY_BINARY RAY_PYTHON PYTHONPATH=$PWD/sdk/python:$PWD/scripts/bench/resources RAY_USAGE_STATS_ENABLED=0
 
 # Ray writes a token into the home directory, and leaves its logs behind.
 HOME=$(mktemp -d)
