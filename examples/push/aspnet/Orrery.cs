@@ -1,5 +1,5 @@
 // Runs the jobs that an Orrery agent pushes to an ASP.NET Core application.
-// Copy this file into your project. It needs .NET 8 and no packages.
+// Copy this file into your project. It needs .NET 10 and no packages.
 
 using System.Security.Cryptography;
 using System.Text;

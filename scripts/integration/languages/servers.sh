@@ -19,8 +19,6 @@ free_port() {
 prepare_aspnet() {
 	# shellcheck source=scripts/lib/dotnet-env.sh
 	source scripts/lib/dotnet-env.sh
-	# Without the network, the SDK can target only its own release.
-	sed -i 's/>net8\.0</>net10.0</' "$tmp/aspnet/Reports.csproj"
 	dotnet_offline build "$tmp/aspnet" --output "$tmp/built" >&2
 	app=("$dotnet" "$tmp/built/Reports.dll" --urls "http://127.0.0.1:$port")
 }
