@@ -77,7 +77,9 @@ class Children:
 
     def _add_input(self, submission: Submission, body: dict[str, Any]) -> None:
         self._inputs.add("(type)", body.get("type") or ["workflow", body.get("workflow")], len(self))
-        payload = submission._explicit_payload or body.get("payload", body.get("payload_bytes", body.get("input")))
+        payload = submission._explicit_payload
+        if payload is None:
+            payload = body.get("payload", body.get("payload_bytes", body.get("input")))
         fields = payload if isinstance(payload, dict) else {"(payload)": payload}
         for field, value in fields.items():
             self._inputs.add(field, value, len(self))
