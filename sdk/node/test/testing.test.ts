@@ -93,7 +93,8 @@ it("gives a child its parent's metadata, and rejects an option that only a detac
 			children: [[chunk, (child) => child.metadata]],
 		});
 	assert.deepEqual((await invoke({})).result, { tenant: "acme", part: "1" });
-	assert.match((await invoke({ orderingKey: "k" })).error!.message, /orderingKey, which only a detached job/);
+	assert.equal((await invoke({ orderingKey: "k" })).outcome, "completed");
+	assert.match((await invoke({ unique: true })).error!.message, /unique, which only a detached job/);
 });
 
 it("enqueues and lists jobs by ordering key", async (t) => {

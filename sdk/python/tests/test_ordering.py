@@ -46,10 +46,12 @@ def test_conflicting_option_is_rejected_before_the_commit(option):
         deferred.validate([orrery.Submission("deliver", ordering_key="a", **option)])
 
 
-def test_run_handler_accepts_a_key_only_on_a_detached_job():
-    child = orrery.Submission("child", ordering_key="a")
+def test_run_handler_accepts_a_key_on_any_child_and_unique_only_on_a_detached_one():
+    ordered = orrery.Submission("child", ordering_key="a")
+    child = orrery.Submission("child", unique=True)
     children = {"child": lambda job: None}
 
+    assert run_handler(lambda job: job.invoke("step", ordered), children=children).outcome == "completed"
     assert run_handler(lambda job: job.detach("step", child), children=children).outcome == "completed"
     assert "only a detached job" in str(run_handler(lambda job: job.invoke("step", child), children=children).error)
 

@@ -27,7 +27,7 @@ type childSpec struct {
 }
 
 // detachedOptions holds the options that a node rejects for an awaited child.
-var detachedOptions = []string{"unique", "debounce", "collect", "idempotency_key", "depends_on", "ordering_key", "ordering_key_from", "batch"}
+var detachedOptions = []string{"unique", "debounce", "collect", "idempotency_key", "depends_on", "batch"}
 
 func checkAwaitable(page job.JSON) error {
 	var children []map[string]job.JSON

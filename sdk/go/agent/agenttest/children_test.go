@@ -26,7 +26,10 @@ func TestChildFollowsNodeRules(t *testing.T) {
 	if got, err := invoke(); err != nil || !maps.Equal(got, labels{"tenant": "acme", "part": "1"}) {
 		t.Errorf("got the metadata %v and the error %v", got, err)
 	}
-	if _, err := invoke(task.OrderingKey("k")); err == nil || !strings.Contains(err.Error(), "ordering_key, which only a detached job") {
-		t.Errorf("got %v, want a rejection of the ordering key", err)
+	if _, err := invoke(task.OrderingKey("k")); err != nil {
+		t.Errorf("a child with an ordering key: %v", err)
+	}
+	if _, err := invoke(task.IdempotencyKey("k")); err == nil || !strings.Contains(err.Error(), "idempotency_key, which only a detached job") {
+		t.Errorf("got %v, want a rejection of the idempotency key", err)
 	}
 }

@@ -16,16 +16,7 @@ import { earliest, type Simulation } from "./simulation.js";
 const reportedBackoff = 3000;
 
 /** The options that a node rejects for an awaited child. */
-const detachedOptions = [
-	"unique",
-	"debounce",
-	"collect",
-	"idempotencyKey",
-	"dependsOn",
-	"orderingKey",
-	"orderingKeyFrom",
-	"batch",
-] as const;
+const detachedOptions = ["unique", "debounce", "collect", "idempotencyKey", "dependsOn", "batch"] as const;
 
 const isCancellation = (step: RecordedStep) => cancellationOf(step) === "job_cancelled";
 

@@ -33,16 +33,7 @@ JOB_FIELDS = (
     "retry",
 )
 
-_DETACHED_ONLY = (
-    "unique",
-    "debounce",
-    "collect",
-    "idempotency_key",
-    "depends_on",
-    "ordering_key",
-    "ordering_key_from",
-    "batch",
-)
+_DETACHED_ONLY = ("unique", "debounce", "collect", "idempotency_key", "depends_on", "batch")
 
 
 def child_handlers(parent: object, fakes: Fakes) -> dict[str, Any]:
