@@ -49,6 +49,8 @@ func diskFaults() []fault {
 		}},
 		powerDuringWriteFault("power-write", false),
 		powerDuringWriteFault("power-all-write", true),
+		powerAfterCommitFault("power-leader-commit", true),
+		powerAfterCommitFault("power-follower-commit", false),
 		{name: "damage-log", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("raft/raft.db")},
 		{name: "damage-database", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db")},
 		{name: "damage-wal", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db-wal")},

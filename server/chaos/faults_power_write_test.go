@@ -40,11 +40,7 @@ func (ha *harness) cutPowerDuringWrite(ctx context.Context, r, tear *rand.Rand, 
 	}
 	followers := slices.DeleteFunc(slices.Clone(ha.nodes), func(n *node) bool { return n == leader })
 	holder := followers[r.IntN(len(followers))]
-	for _, n := range followers {
-		if n != holder {
-			ha.isolate(n)
-		}
-	}
+	ha.isolateOnly(slices.DeleteFunc(followers, func(n *node) bool { return n == holder })...)
 
 	victims := []*node{leader}
 	if allNodes {
@@ -54,8 +50,7 @@ func (ha *harness) cutPowerDuringWrite(ctx context.Context, r, tear *rand.Rand, 
 	if err != nil {
 		return false, err
 	}
-	ha.net.heal()
-	ha.isolate(holder)
+	ha.isolateOnly(holder)
 	if err := ha.cutPower(tear, victims...); err != nil {
 		return false, err
 	}
@@ -71,10 +66,6 @@ func (ha *harness) cutPowerDuringWrite(ctx context.Context, r, tear *rand.Rand, 
 	}
 	_, err = ha.submitProbeUntilAcked(ctx, commitAfterRestartTimeout)
 	return storedIndex < replicatedIndex, err
-}
-
-func (ha *harness) isolate(n *node) {
-	ha.net.block(linksBetween([]string{n.name}, ha.otherNodeNames(n))...)
 }
 
 // killDuringWrite freezes the leader's disk, submits a job and kills the victims. It returns the last index

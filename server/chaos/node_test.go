@@ -33,6 +33,7 @@ type node struct {
 	netns                           *os.File // network namespace, or nil
 	clockOffsetFile                 string   // holds the node's clock offset in milliseconds
 	openFileLimit                   int      // open file limit for the next start; if zero, the limit is inherited
+	startCount                      int
 
 	mu          sync.Mutex
 	proc        *process
@@ -78,7 +79,8 @@ type cluster struct {
 	useDefaultSettings bool // keep the default snapshot threshold
 	// retainLog keeps the default limit on the retained log, even without useDefaultSettings.
 	retainLog      bool
-	filterRole     string // bufferedRole, noSyncRole or empty; applies to nodes that start later
+	cutsPower      bool // the run includes power cuts; see filterRole
+	disableSyncs   bool // applies to nodes that start later
 	clusterKeyFile string
 	tokenFile      string
 	httpClient     *http.Client
@@ -107,9 +109,10 @@ func (c *cluster) spawnNode(n *node) error {
 			env = append(env, "ORRERY_CHAOS_RETAINED_BYTES=32768") // a lagging node then needs a snapshot
 		}
 	}
-	if c.filterRole != "" {
+	n.startCount++
+	if role := c.filterRole(n); role != "" {
 		argv = append([]string{os.Args[0]}, argv...)
-		env = append(env, roleEnv+"="+c.filterRole)
+		env = append(env, roleEnv+"="+role)
 	}
 	if n.openFileLimit > 0 {
 		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFileLimit)}, argv...)

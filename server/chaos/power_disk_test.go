@@ -89,6 +89,18 @@ const (
 	noSyncRole   = "nosync"   // without direct I/O and syncs
 )
 
+// filterRole returns the role in which a node starts, or "" to disable no system calls. Every third
+// process of a node keeps direct I/O, because that is how nodes run in production.
+func (c *cluster) filterRole(n *node) string {
+	switch {
+	case c.disableSyncs:
+		return noSyncRole
+	case c.cutsPower && n.startCount%3 != 0:
+		return bufferedRole
+	}
+	return ""
+}
+
 // execFiltered replaces this process with a program. The system calls that the role disables
 // succeed without doing anything. See seccomp(2).
 func execFiltered(role string, argv []string) error {

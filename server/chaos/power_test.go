@@ -48,6 +48,7 @@ func runPowerMode(t *testing.T, o runOptions) {
 	}
 	o.networkKind = "proxies"
 	h := newHarness(t, o)
+	h.cluster.cutsPower = true
 	h.logf("mode %s, seed %d, directory: %s", o.mode, o.seed, h.workDir)
 	disk, err := newDisk(h.workDir, "backups")
 	if err != nil {
@@ -113,6 +114,8 @@ func (r *powerRun) cutRepeatedly(ctx context.Context) error {
 		name string
 		run  func(context.Context) error
 	}{
+		{"the leader, after a commit", func(ctx context.Context) error { return r.cutPowerAfterCommit(ctx, r.rand, r.tear, true) }},
+		{"a follower, after a commit", func(ctx context.Context) error { return r.cutPowerAfterCommit(ctx, r.rand, r.tear, false) }},
 		{"all nodes", r.cutAll},
 		{"the leader", r.cutLeader},
 		{"a follower", r.cutFollower},
@@ -127,10 +130,6 @@ func (r *powerRun) cutRepeatedly(ctx context.Context) error {
 	for i := range r.powerCutCount {
 		cut := cuts[i%len(cuts)]
 		round := i / len(cuts)
-		r.cluster.filterRole = bufferedRole
-		if round%3 == 2 {
-			r.cluster.filterRole = ""
-		}
 		r.tear = nil
 		if round%2 == 1 {
 			r.tear = rand.New(rand.NewPCG(r.seed, uint64(i)))
@@ -330,7 +329,7 @@ func (r *powerRun) loseJobsWithoutSyncs(ctx context.Context) error {
 			return err
 		}
 	}
-	r.cluster.filterRole = noSyncRole
+	r.cluster.disableSyncs = true
 	if err := r.healAndCheckRecovery(ctx, "disabling syncs"); err != nil {
 		return err
 	}
@@ -342,7 +341,7 @@ func (r *powerRun) loseJobsWithoutSyncs(ctx context.Context) error {
 	if err := r.cutAll(ctx); err != nil {
 		return err
 	}
-	r.cluster.filterRole = bufferedRole
+	r.cluster.disableSyncs = false
 	if err := r.healAndCheckRecovery(ctx, "the control's power cut"); err != nil {
 		return err
 	}

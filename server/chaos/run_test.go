@@ -37,6 +37,7 @@ func runChaos(t *testing.T, o runOptions) {
 	var plan []plannedFault
 	if o.mode != "failover" {
 		plan = planFaults(o, available)
+		h.cluster.cutsPower = inSandbox()
 	}
 	h.logf("mode %s, seed %d, %d nodes, %d faults, network: %s, directory: %s", o.mode, o.seed, o.nodeCount, len(plan), h.net.kind(), h.workDir)
 	if len(skipped) > 0 {

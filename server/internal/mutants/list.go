@@ -241,6 +241,22 @@ func (p *Proposer) encodeEntry(`},
 		},
 	},
 	{
+		name: "leader-sync", removedSafeguard: "the leader does not sync its journal",
+		detectingInvariants: "0 1 7", chaosFaults: "power-leader-commit", chaosRunDuration: "10s",
+		needsRootReason: "to simulate a power failure",
+		sourceEdits: []sourceEdit{
+			{"cluster/logstore/background.go", "		defer close(w.done)\n", "		defer close(w.done)\n		if MUTATED { skipsSync = true; defer func() { skipsSync = false }() }\n"},
+			{"cluster/logstore/journal.go", "	return datasync(f)\n}\n", "	if skipsSync { return nil }\n	return datasync(f)\n}\n\nvar skipsSync bool\n"},
+		},
+	},
+	{
+		name: "follower-sync", removedSafeguard: "a follower does not sync its journal",
+		detectingInvariants: "0 1 7", chaosFaults: "power-follower-commit", chaosRunDuration: "10s",
+		needsRootReason: "to simulate a power failure",
+		// This edit uses the variable of leader-sync. Only a leader writes in the background.
+		sourceEdits: []sourceEdit{{"cluster/logstore/store.go", "	err := s.Backend.StoreLogs(logs)\n", "	if MUTATED { skipsSync = !s.IsWritingInBackground() }\n	err := s.Backend.StoreLogs(logs)\n"}},
+	},
+	{
 		name: "hold", removedSafeguard: "no acknowledgment waits for the leader's write",
 		detectingInvariants: "0 1 7", chaosFaults: "power-write,power-all-write", chaosRunDuration: "10s",
 		needsRootReason: "to simulate a power failure",
