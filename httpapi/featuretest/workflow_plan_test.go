@@ -47,6 +47,18 @@ func TestValidateWorkflowDryRun(t *testing.T) {
 	})
 }
 
+func TestWorkflowSourceKeepsJSONEscapes(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		const source = `{"workflow":"w","description":"a\/b \ud83d\ude00","steps":[{"id":"a","job":"x"}]}`
+		var stored api.Workflow
+		a.put("/v1/workflows/w", source).wantStatus(201).decode(&stored)
+		if stored.Source != source || stored.Description != "a/b 😀" {
+			t.Errorf("got the source %s and the description %q", stored.Source, stored.Description)
+		}
+		a.post("/v1/workflows/w/plan", "").wantStatus(200)
+	})
+}
+
 func TestDiffWorkflow(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		for _, step := range []string{"one", "two", "three"} {

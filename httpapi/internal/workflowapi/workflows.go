@@ -25,7 +25,6 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/sliceutil"
-	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
@@ -335,7 +334,7 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 	set := command.SetWorkflow{
 		Name:         x.Name,
 		Description:  def.Description,
-		Source:       yamldoc.UnescapeJSON(source), // nodes of version 0.1.0 cannot parse an escaped slash
+		Source:       source,
 		HasTriggers:  len(def.Triggers) > 0,
 		Precondition: x.Precondition,
 		RunAs:        runAs,
