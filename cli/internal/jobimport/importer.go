@@ -39,8 +39,6 @@ type Importer struct {
 	caller  string
 	ignored []string
 
-	typeHasTaskOptions map[string]bool
-
 	// batch holds the copies that have not been submitted yet, oldest first.
 	batch      []*jobCopy
 	batchBytes int
@@ -62,7 +60,7 @@ type jobCopy struct {
 // New returns an Importer for a client whose identity is caller. The ignored names are from [Differences].
 func New(c *client.Client, caller string, ignored []string) *Importer {
 	result := Result{Rejected: map[job.ID]string{}, NewIDs: map[job.ID]job.ID{}}
-	return &Importer{Result: result, client: c, caller: caller, ignored: ignored, typeHasTaskOptions: map[string]bool{}}
+	return &Importer{Result: result, client: c, caller: caller, ignored: ignored}
 }
 
 // Import imports jobs and records the outcomes. Pass them oldest first, so that a job follows its
@@ -148,12 +146,12 @@ func (im *Importer) add(ctx context.Context, j, live *job.Job) error {
 	}
 
 	submission, err := im.prepare(ctx, j)
-	if err == nil {
-		err = im.withoutTaskOptions(ctx, &submission)
-	}
 	if err != nil {
 		return err
 	}
+	// The copy must not be merged, ordered or delayed by an option of its task that the original did not have.
+	submission.Without = model.RemovableOptions.Names()
+
 	im.batch = append(im.batch, &jobCopy{original: j.ID, submission: submission})
 	im.batchBytes += len(j.Payload) + len(j.PayloadBytes)
 	return nil
@@ -378,7 +376,8 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 	}
 
 	// Until a job has run, the built-in number of attempts may stand in for its task's. Leave it open in the copy.
-	if (!hasRun(j) || len(j.Attempts) == 0) && j.MaxAttempts == job.DefaultMaxAttempts {
+	// An ordered job has another default, so it was given this number.
+	if (!hasRun(j) || len(j.Attempts) == 0) && j.MaxAttempts == job.DefaultMaxAttempts && j.OrderingKey == "" {
 		submission.MaxAttempts = 0
 	}
 	if submission.Metadata == nil {
