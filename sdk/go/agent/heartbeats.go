@@ -348,7 +348,7 @@ func (e *executor) handleWelcome(welcome *wire.Welcome, sent time.Time) {
 	e.connected = true
 	e.heartbeatState.earlySendRequested = false
 	e.heartbeatState.immediateSendRequested = true // the protocol requires a heartbeat immediately after the welcome
-	e.startSending(welcome.ResendOutput)
+	e.startSending()
 	if e.draining {
 		e.sendQueue.queueControl(wire.Message{Drain: &wire.Drain{}})
 	}

@@ -19,9 +19,9 @@ func (r *recentOutput) add(chunk *wire.Chunk) {
 	}
 }
 
-// startSending starts the send queue's session. If resendOutput is set, the session's first messages are the
-// attempts' recent output. The caller holds e.mu.
-func (e *executor) startSending(resendOutput bool) {
+// startSending starts the send queue's session, whose first messages are the attempts' recent output.
+// The caller holds e.mu.
+func (e *executor) startSending() {
 	results := e.markAllForResend()
 
 	// No handler may send until its recent output is queued. The node would take that output for duplicates if
@@ -29,7 +29,7 @@ func (e *executor) startSending(resendOutput bool) {
 	var streams []*outputStream
 	var resent []wire.Message
 	e.forEachAttempt(func(at *attempt) {
-		if !resendOutput || at.revoked.Load() {
+		if at.revoked.Load() {
 			return
 		}
 		stream := &at.outputStream

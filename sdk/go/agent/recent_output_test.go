@@ -44,9 +44,7 @@ func TestResentOutputUsesTheNewConnectionsCredit(t *testing.T) {
 		c, _ = n.nextConn()
 		send(5)
 
-		welcome := newWelcome()
-		welcome.ResendOutput = true
-		c.send(wire.Message{Welcome: welcome})
+		c.send(wire.Message{Welcome: newWelcome()})
 		expectSliceEqual(t, "resent parts", takePartNumbers(), 3, 4)
 
 		send(2)

@@ -76,8 +76,8 @@ class OutputCounter {
 		this.#events.push({ attempt, start: previous?.attempt === attempt ? previous.end : 0, end });
 	}
 
-	/** Drops the events from a position on, and returns the number that remain. Older nodes omit the attempt. */
-	truncate({ attempt = this.#events.at(-1)?.attempt ?? 0, offset = 0 }: { attempt?: number; offset?: number }): number {
+	/** Drops the events from a position on, and returns the number that remain. */
+	truncate({ attempt, offset = 0 }: { attempt: number; offset?: number }): number {
 		for (let last; (last = this.#events.at(-1)); this.#events.pop()) {
 			const isKept = last.attempt === attempt ? last.start < offset || last.end <= offset : last.attempt < attempt;
 			if (isKept) {

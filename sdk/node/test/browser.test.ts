@@ -69,8 +69,9 @@ it("keeps the events before the offset of a restart, across connections", async 
 	const output = (id: string, data: string) => message(id, "output", { data });
 	const streams = [
 		output("1.4", "a") + output("2.4", "b") + output("2.8", "x"),
-		message("3.0", "restart", { offset: 4 }) + output("3.4", "x") + message("4.0", "restart", {}),
-		message("4.8", "missing", { bytes: 8 }) + output("4.12", "x") + message("5.0", "restart", { offset: 4 }),
+		message("3.0", "restart", { attempt: 2, offset: 4 }) + output("3.4", "x"),
+		message("4.0", "restart", { attempt: 3 }) + message("4.8", "missing", { bytes: 8 }),
+		output("4.12", "x") + message("5.0", "restart", { attempt: 4, offset: 4 }),
 		output("5.4", "c") + message("end", "end", {}),
 	];
 	t.mock.method(globalThis, "fetch", async () => new Response(streams.shift()));

@@ -195,7 +195,7 @@ class Heartbeats:
         e.pool.publish_deadlines()
         e.connected, e.heartbeat_requested = True, False
         self._send_now = True  # the leader is waiting for the first heartbeat, which lists the attempts
-        output = self._resend_output() if w.get("resend_output") else []
+        output = self._resend_output()
         e.send_queue.start_session(self._resend_all(), output)
         if e.draining:
             e.send_queue.send("drain")
