@@ -38,7 +38,7 @@ type StatusReport struct {
 	SinceLeaderContact time.Duration `json:"silence,omitempty"`
 
 	Version string `json:"version,omitempty"`
-	// TZDataVersion identifies the node's time zone data. Version 0.1.0 neither sends nor reads it.
+	// TZDataVersion identifies the node's time zone data.
 	TZDataVersion string `json:"tzdata,omitempty"`
 	// MaxSchemaVersion is the newest schema version that the node supports.
 	MaxSchemaVersion int    `json:"schema"`

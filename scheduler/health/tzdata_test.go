@@ -13,7 +13,7 @@ import (
 func TestDifferentTZDataIsReported(t *testing.T) {
 	for _, tt := range []struct{ versions, want []string }{
 		{[]string{"2026f", "2026f", "2026f"}, nil},
-		{[]string{"", "2026f", ""}, nil}, // nodes of version 0.1.0 report none
+		{[]string{"", "2026f", ""}, nil}, // some time zone data does not name its release
 		{[]string{"2025b", "2026f", "2026f"}, []string{"Node n0 has the time zone data 2025b, but node n1 has 2026f."}},
 		{[]string{"2026f", "go1.26.8"}, []string{"Node n1 has the time zone data go1.26.8, but node n0 has 2026f."}},
 	} {

@@ -128,7 +128,8 @@ func (c *copier) uploadFile(ctx context.Context, file *os.File, target string, o
 	stalls, retried := 0, false
 	for {
 		// Send the first chunk alone, to learn where to resume. Send the last one alone too, because it
-		// completes the file. After a stall, send every chunk alone: an older agent skips those that arrive early.
+		// completes the file. After a stall, send every chunk alone, because an agent waits only briefly for
+		// earlier chunks. On a slow link, it would keep skipping those that arrive early.
 		end := offset + 1
 		if offset > 0 && stalls == 0 {
 			end = max(end, size-chunkBytes)

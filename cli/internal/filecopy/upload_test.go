@@ -24,8 +24,8 @@ import (
 	"github.com/orrery-io/orrery/server/builtin"
 )
 
-// skippingAgent is an HTTP transport that stores one file. Like an agent of version 0.1, it skips a
-// chunk that arrives early.
+// skippingAgent is an HTTP transport that stores one file. Like an agent whose wait for earlier chunks
+// has timed out, it skips a chunk that arrives early.
 type skippingAgent struct {
 	delay func(chunk int64) time.Duration
 
