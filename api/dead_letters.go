@@ -84,13 +84,19 @@ type DeadLetterResult struct {
 	// Owned is the number of jobs that the dry run of a retry left out of matched, because they can be
 	// retried only through their run or root job.
 	Owned int64 `json:"owned,omitempty"`
+	// CancelledSagas is the number of jobs that the dry run of a retry left out of matched, because they were cancelled
+	// during a saga that is still undecided.
+	CancelledSagas int64 `json:"cancelled_sagas,omitempty"`
+	// UndecidedSagas is the number of matched jobs whose undecided sagas the retry would continue. Their steps with an
+	// unknown outcome run again. Present only in a dry run.
+	UndecidedSagas int64 `json:"undecided_sagas,omitempty"`
 	// Changed is the number of jobs that were retried or purged. It is 0 in a dry run.
 	Changed int64 `json:"changed"`
 	// AwaitingTurn is the number of retried jobs that are waiting because of their schedule's overlap policy.
 	// Each schedule runs them one at a time.
 	AwaitingTurn int64 `json:"awaiting_turn,omitempty"`
 	// NeedStep holds the IDs of the first 100 jobs that a retry skips because they can be retried only from a
-	// step. GET /v1/jobs/{id}/explain names the step.
+	// step. A dry run leaves them out of matched. GET /v1/jobs/{id}/explain names the step.
 	NeedStep []job.ID `json:"need_step,omitempty"`
 	// DependencyDeleted holds the IDs of the first 100 jobs that a retry leaves out of matched, because a dependency
 	// that they need was deleted. POST /v1/jobs/{id}/retry runs such a job without it.

@@ -45,6 +45,15 @@ type OperationPreview struct {
 	// Owned is the number of jobs that a retry leaves out of matched, because they can be retried
 	// only through their run or root job.
 	Owned int64 `json:"owned,omitempty"`
+	// CancelledSagas is the number of jobs that a retry leaves out of matched, because they were cancelled
+	// during a saga that is still undecided.
+	CancelledSagas int64 `json:"cancelled_sagas,omitempty"`
+	// UndecidedSagas is the number of matched jobs whose undecided sagas the retry would continue. Their steps with an
+	// unknown outcome run again.
+	UndecidedSagas int64 `json:"undecided_sagas,omitempty"`
+	// NeedStep holds the IDs of the first 100 dead letters that a retry leaves out of matched, because they can be
+	// retried only from a step.
+	NeedStep []job.ID `json:"need_step,omitempty"`
 	// MatchedIsLowerBound is true if counting stopped after 2 seconds, so more jobs match than reported.
 	MatchedIsLowerBound bool `json:"matched_is_lower_bound"`
 }

@@ -47,6 +47,8 @@ const (
 	ReasonInProgress ReasonKind = "in_progress"
 	// ReasonStopping means that the work is being stopped, or is cleaning up.
 	ReasonStopping ReasonKind = "stopping"
+	// ReasonSaga names the steps of a saga that were undone, stand or have an unknown outcome.
+	ReasonSaga ReasonKind = "saga"
 	// ReasonPaused means that the job or run itself is paused.
 	ReasonPaused ReasonKind = "paused"
 	// ReasonNotDue means that the job is delayed, debounced or collecting submissions.

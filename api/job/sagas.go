@@ -21,7 +21,7 @@ const (
 	CompensationFailedKind = "compensation_failed"
 )
 
-// Sagas is the state of a job's saga blocks. A block that ends normally leaves nothing here.
+// Sagas is the state of a job's saga blocks.
 type Sagas struct {
 	// Steps holds the function and child steps of the unfinished blocks, in the order in which they began.
 	Steps []SagaStep `json:"steps,omitempty" msg:"s,omitempty"`
@@ -33,6 +33,40 @@ type Sagas struct {
 	Rollback *Rollback `json:"rollback,omitempty" msg:"r,omitempty"`
 	// RolledBack holds the blocks whose rollbacks are complete.
 	RolledBack []RolledBackSaga `json:"rolled_back,omitempty" msg:"b,omitempty"`
+	// Closed holds the finished and rolled-back blocks that have left work in place, or may have. It is limited to the
+	// latest 100 blocks and 1,000 steps.
+	Closed []ClosedSaga `json:"closed,omitempty" msg:"cl,omitempty"`
+	// MoreClosed is the number of earlier blocks that `closed` and `outcome` omit.
+	MoreClosed int `json:"more_closed,omitempty" msg:"mc,omitempty"`
+	// Outcome lists the steps of all blocks by what has become of their work. Omitted if its lists would be empty.
+	//
+	// It is derived from the other fields for each response, and is never stored.
+	Outcome *SagaOutcome `json:"outcome,omitempty" msg:"o,omitempty"`
+}
+
+// SagaOutcome names the steps of a job's saga blocks. It omits the steps that are known to have had no effect.
+type SagaOutcome struct {
+	// Undone names the steps whose compensations have completed, in that order.
+	Undone []string `json:"undone,omitempty" msg:"u,omitempty"`
+	// Standing names the steps whose work is done and has not been undone. It includes a step that has completed only
+	// some of its children.
+	Standing []string `json:"standing,omitempty" msg:"s,omitempty"`
+	// Unknown names the steps that have not completed, but may have done their work.
+	Unknown []string `json:"unknown,omitempty" msg:"k,omitempty"`
+	// Running names the other steps whose functions or children have not finished.
+	Running []string `json:"running,omitempty" msg:"r,omitempty"`
+}
+
+// ClosedSaga is what remains of a saga block that has finished or has been rolled back.
+type ClosedSaga struct {
+	// Name is the name of the block.
+	Name string `json:"name" msg:"n"`
+	// Finished reports whether the block ended normally.
+	Finished bool `json:"finished,omitempty" msg:"f,omitempty"`
+	// Standing names the steps whose work was not undone.
+	Standing []string `json:"standing,omitempty" msg:"s,omitempty"`
+	// Unknown names the steps that did not complete, but may have done their work.
+	Unknown []string `json:"unknown,omitempty" msg:"k,omitempty"`
 }
 
 // SagaStep is a step that has begun in a saga block.
@@ -53,7 +87,10 @@ type SagaStep struct {
 	Fence Fence `json:"fence,omitempty" msg:"f,omitempty"`
 	// Call is the number of that call.
 	Call int `json:"call,omitempty" msg:"t,omitempty"`
-	// Interrupted reports whether a call or a child has crashed, timed out or been cancelled while it ran.
+	// Completed reports whether the step's function, or the children that it needed, have succeeded.
+	Completed bool `json:"completed,omitempty" msg:"d,omitempty"`
+	// Interrupted reports whether a call or a child may have done its work without succeeding: it crashed, timed out,
+	// was cancelled while it ran, or failed with an error that is not permanent.
 	Interrupted bool `json:"interrupted,omitempty" msg:"i,omitempty"`
 	// UnfinishedChildren is the number of the step's children that have not finished.
 	UnfinishedChildren int `json:"unfinished_children,omitempty" msg:"uc,omitempty"`
@@ -105,6 +142,11 @@ func (s Sagas) Step(name string) *SagaStep {
 		return &s.Steps[i]
 	}
 	return nil
+}
+
+// HasSteps reports whether s.Steps holds a step of the named block.
+func (s Sagas) HasSteps(saga string) bool {
+	return slices.ContainsFunc(s.Steps, func(step SagaStep) bool { return step.Saga == saga })
 }
 
 // Covers reports whether the rollback includes the named block. Without a rollback, it reports true.

@@ -29,6 +29,8 @@ const (
 	JobCancelledKind = "job_cancelled"
 	// DivergedKind marks a job whose handler no longer matches its recorded steps.
 	DivergedKind = "diverged"
+	// SnoozedKind marks a step or an attempt that its own handler has snoozed.
+	SnoozedKind = "snoozed"
 	// CleanupTimeoutKind marks a cancelled job whose handler did not clean up in time.
 	CleanupTimeoutKind = "cleanup_timeout"
 )
@@ -74,7 +76,7 @@ type Steps struct {
 	Continuations int `json:"continuations,omitempty" msg:"cn,omitempty"`
 	// Cleanup is set if the handler has asked to clean up when the job is cancelled.
 	Cleanup *Cleanup `json:"cleanup,omitempty" msg:"cl,omitempty"`
-	// Sagas is the state of the saga blocks that have not ended normally. Omitted if there are none.
+	// Sagas is the state of the job's saga blocks. Omitted if there are none.
 	Sagas *Sagas `json:"sagas,omitempty" msg:"sg,omitempty"`
 }
 

@@ -66,3 +66,16 @@ const (
 	// replace it.
 	StoredOutput = 3
 )
+
+// Cluster version 4, released in 0.4.0.
+const (
+	// HandBackDelay lets a job that precedes its task's declaration take the task's delay.
+	HandBackDelay = 4
+	// LateCancellation rolls back a reversible saga block that ends after its job was cancelled.
+	LateCancellation = 4
+	// OrderedChildren keeps a retried child in the list of its ordering key.
+	OrderedChildren = 4
+	// SagaOutcomes makes the outcome of a saga's step unknown unless all its errors were conclusive, and stores which
+	// steps a block leaves behind.
+	SagaOutcomes = 4
+)

@@ -15,6 +15,8 @@ type SagaLedger struct {
 	Compensations []Compensation `msg:"c,omitempty"`
 	// LeftBy is the latest attempt in which an error left a block that had steps.
 	LeftBy job.Fence `msg:"l,omitempty"`
+	// Overtaken names the blocks that ended after the job's cancellation, and keep their steps for its rollback.
+	Overtaken []string `msg:"ov,omitempty"`
 
 	// The remaining fields describe how the latest rollback began.
 
@@ -68,6 +70,7 @@ func (j *Job) EditSagas() *job.Sagas {
 	sagas.Steps = slices.Clone(sagas.Steps)
 	sagas.Abandoned = slices.Clip(sagas.Abandoned)
 	sagas.RolledBack = slices.Clip(sagas.RolledBack)
+	sagas.Closed = slices.Clip(sagas.Closed)
 	if sagas.Rollback != nil {
 		sagas.Rollback = new(*sagas.Rollback)
 	}
@@ -89,6 +92,18 @@ func (j *Job) IsRollingBack() bool { return j.Steps.SagaState().Rollback != nil 
 //
 //apigen:public
 func (j *Job) OwesRollback() bool { return j.Steps.SagaState().Rollback != nil && j.State.DeadLetter() }
+
+// HasUndecidedSaga reports whether the job is a dead letter whose saga an operator must continue or roll back.
+//
+//apigen:public
+func (j *Job) HasUndecidedSaga() bool { return j.OwesRollback() && !j.Steps.Sagas.Rollback.Decided }
+
+// HasCancelledSaga reports whether the job was cancelled during a saga that is still undecided. A bulk retry skips it.
+//
+//apigen:public
+func (j *Job) HasCancelledSaga() bool {
+	return j.HasUndecidedSaga() && (j.Steps.Sagas.Rollback.State == job.Cancelled || j.Steps.CleanupDeadline() != 0)
+}
 
 // HasUnsettledSaga reports whether j owes a rollback, or has compensations that a forced cancellation skipped.
 func (j *Job) HasUnsettledSaga() bool {
@@ -130,6 +145,9 @@ func sagasSize(s *job.Sagas) int {
 	}
 	for _, saga := range s.RolledBack {
 		size += stepOverheadBytes + len(saga.Name) + stringsSize(saga.Steps) + stringsSize(saga.Undone)
+	}
+	for _, saga := range s.Closed {
+		size += stepOverheadBytes + len(saga.Name) + stringsSize(saga.Standing) + stringsSize(saga.Unknown)
 	}
 	if s.Rollback != nil {
 		size += stepOverheadBytes + failureSize(s.Rollback.Error)

@@ -96,8 +96,8 @@ func (z *Compensation) Msgsize() (s int) {
 func (z *SagaLedger) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if len(z.Compensations) == 0 {
 		zb0001Len--
@@ -107,21 +107,25 @@ func (z *SagaLedger) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.CausedBy == 0 {
+	if len(z.Overtaken) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.ErrorPattern == "" {
+	if z.CausedBy == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Seen == 0 {
+	if z.ErrorPattern == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Outside == false {
+	if z.Seen == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Outside == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -156,21 +160,29 @@ func (z *SagaLedger) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, uint64(z.LeftBy))
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "ov"
+			o = append(o, 0xa2, 0x6f, 0x76)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Overtaken)))
+			for za0002 := range z.Overtaken {
+				o = msgp.AppendString(o, z.Overtaken[za0002])
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint64(o, uint64(z.CausedBy))
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendString(o, z.ErrorPattern)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendInt(o, z.Seen)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendBool(o, z.Outside)
@@ -266,15 +278,34 @@ func (z *SagaLedger) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.LeftBy = job.Fence(zb0004)
 			}
+		case "ov":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Overtaken")
+				return
+			}
+			if cap(z.Overtaken) >= int(zb0005) {
+				z.Overtaken = (z.Overtaken)[:zb0005]
+			} else {
+				z.Overtaken = make([]string, zb0005)
+			}
+			for za0002 := range z.Overtaken {
+				z.Overtaken[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Overtaken", za0002)
+					return
+				}
+			}
 		case "f":
 			{
-				var zb0005 uint64
-				zb0005, bts, err = msgp.ReadUint64Bytes(bts)
+				var zb0006 uint64
+				zb0006, bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CausedBy")
 					return
 				}
-				z.CausedBy = job.Fence(zb0005)
+				z.CausedBy = job.Fence(zb0006)
 			}
 		case "p":
 			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
@@ -317,6 +348,10 @@ func (z *SagaLedger) Msgsize() (s int) {
 			s += z.Compensations[za0001].Spec.Msgsize()
 		}
 	}
-	s += 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.IntSize + 2 + msgp.BoolSize
+	s += 2 + msgp.Uint64Size + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.Overtaken {
+		s += msgp.StringPrefixSize + len(z.Overtaken[za0002])
+	}
+	s += 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.IntSize + 2 + msgp.BoolSize
 	return
 }

@@ -11,9 +11,12 @@ import (
 // Rows are immutable and shared. Each function in this file returns its argument if that is nil or
 // holds no fact, which is the common case, and otherwise a copy.
 
-// Job words a job's errors, warning and cancellation reason. It avoids the indirect calls of wordField, because every
-// subscriber of the feed calls it for every event.
-func Job(row *model.Job) *model.Job {
+// Job returns a job as clients see it: like [JobMessages], and with the outcome of its sagas.
+func Job(row *model.Job) *model.Job { return withSagaOutcome(JobMessages(row)) }
+
+// JobMessages words a job's errors, warning and cancellation reason. It avoids the indirect calls of wordField, because
+// every subscriber of the feed calls it for every event.
+func JobMessages(row *model.Job) *model.Job {
 	if row == nil {
 		return nil
 	}

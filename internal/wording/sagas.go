@@ -55,7 +55,7 @@ var sagasCatalog = map[*fact.Code]message{
 	fact.SagaNotLeft:        {text: "the handler ended without finishing its saga, and no error left the block"},
 	fact.SagaRolledBack:     {text: "the saga {saga|quote} has been rolled back, but the handler no longer fails in it; raise the error in a step, so that every attempt receives it"},
 	fact.SagaUndecided:      {text: "nothing was rolled back, because {reason}<; not undone: {owed}><; the job's error: {error}>"},
-	fact.StepOutcomeUnknown: {text: "step {step|quote} was interrupted, and may have done its work"},
+	fact.StepOutcomeUnknown: {text: "step {step|quote} may have done its work"},
 	fact.StepUndone:         {text: "step {step|quote} was undone"},
 	fact.TooManySagaSteps:   {text: "the job's unfinished sagas have reached the saga_steps limit of {limit}; use map, or run parts of the saga in child jobs"},
 }

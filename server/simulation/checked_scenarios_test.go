@@ -45,6 +45,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"resources":          {takeResourcesFromEverySource},
 	"runs":               {signalOneWait, delayRetryOfCall, retryRejectedEvents},
 	"saga-cancellations": {cancelDuringSagaStep, replayBeforeRollback, forceCancelRollback, interruptCaughtRollback, cleanUpAroundSaga},
+	"saga-effects":       {judgeFailedSteps, judgeFailedRuns, retryAfterOutage, reopenFinishedSaga},
 	"saga-outcomes": {
 		endAfterRollback, listDoubts, rejectSagaRequests, repeatSagaMessages, resumeAfterCaughtError, failChildSagas, skipSagasInBulk,
 	},

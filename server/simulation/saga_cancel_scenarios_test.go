@@ -40,7 +40,8 @@ func (s *scenarioRun) wantFailure(j resource, kind, text string) {
 	s.want(j.path, jsonObject{"state": "failed", "error": jsonObject{"kind": kind, "message": containing(text)}})
 }
 
-// cancelDuringSagaStep checks that a running step finishes first. If it is the last one, the block ends normally.
+// cancelDuringSagaStep checks that a running step finishes first. If it is the last one, the block is rolled back
+// only if all its steps can be undone.
 func cancelDuringSagaStep(s *scenarioRun) {
 	slow := functionStep("slow", 3*time.Second, undoneBy(namedTask.With("undo-slow")))
 	next := functionStep("next", 0)
@@ -56,13 +57,30 @@ func cancelDuringSagaStep(s *scenarioRun) {
 	cancelTwice(scriptOf(inSaga(charge, slow, next)))
 	s.wantStarts("undo-slow refund")
 
-	cancelTwice(scriptOf(inSaga(charge, slow), next))
-	cancelTwice(func(ctx context.Context, j *agent.Job[string]) error {
-		if err := inSaga(charge, slow)(ctx); err != nil {
+	cancelTwice(scriptOf(inSaga(charge, slow)))
+	s.wantStarts("undo-slow refund")
+
+	irreversible := inSaga(charge, functionStep("ship", 0), slow)
+	cancelTwice(scriptOf(irreversible, next))
+	cancelTwice(thenContinue(irreversible))
+	s.wantStarts("")
+
+	allowCleanup := func(ctx context.Context) error { return agent.AllowCleanup(ctx, time.Minute) }
+	cleansUp := sequence(allowCleanup, inSaga(charge, slow))
+	for _, run := range []script{scriptOf(cleansUp), scriptOf(cleansUp, awaitGo), thenContinue(cleansUp)} {
+		cancelTwice(run)
+		s.wantStarts("undo-slow refund")
+	}
+}
+
+// thenContinue returns a script that continues as new after the action.
+func thenContinue(act action) script {
+	return func(ctx context.Context, j *agent.Job[string]) error {
+		if err := act(ctx); err != nil {
 			return err
 		}
 		return j.ContinueAsNew(ctx, j.Args)
-	})
+	}
 }
 
 // replayBeforeRollback checks that a cancelled job runs again if its last step may have ended the block.

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -21,6 +22,7 @@ import (
 // sagaOrder is the payload of a job that charges, reserves, waits and ships in a saga block.
 type sagaOrder struct {
 	Declined bool          `json:"declined"` // the step ship fails
+	Slow     bool          `json:"slow"`     // the first call of that step ships, but returns an error
 	Wait     time.Duration `json:"wait"`
 }
 
@@ -65,8 +67,13 @@ func (s *shop) handle(a *agent.Agent) {
 func (s *shop) order(ctx context.Context, j *agent.Job[sagaOrder]) error {
 	step := func(effect string, options ...agent.RetryOption) error {
 		_, err := agent.Step(ctx, effect, func(context.Context) (bool, error) {
-			if effect == "ship" && j.Args.Declined {
+			switch {
+			case effect != "ship":
+			case j.Args.Declined:
 				return false, agent.Permanent(errPlanned)
+			case j.Args.Slow && !strings.Contains(s.ledger(j.ID), effect):
+				_, _ = s.record(ledgerEntry{j.ID, effect})
+				return false, errPlanned
 			}
 			return s.record(ledgerEntry{j.ID, effect})
 		}, options...)
@@ -85,7 +92,7 @@ func (s *shop) order(ctx context.Context, j *agent.Job[sagaOrder]) error {
 	if err := agent.Sleep(ctx, "packing", j.Args.Wait); err != nil {
 		return err
 	}
-	return step("ship")
+	return step("ship", agent.MaxAttempts(1))
 }
 
 // settledLedgers lists the ledgers that an order may leave, by its final state. A cancellation during the last step
@@ -111,7 +118,7 @@ func TestSagasMatchLedger(t *testing.T) {
 				e.startAgent(mainAgent)
 				e.startAgent(jsonAgent)
 				for range 3 {
-					order := sagaOrder{Declined: r.IntN(3) == 0, Wait: pickOne(r, 0, 3*time.Second)}
+					order := sagaOrder{Declined: r.IntN(3) == 0, Slow: r.IntN(4) == 0, Wait: pickOne(r, 0, 3*time.Second)}
 					body := encodeJSON(jsonObject{"type": "order", "payload": order, "max_attempts": 20})
 					e.execute(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: body})
 				}
@@ -137,12 +144,30 @@ func TestSagasMatchLedger(t *testing.T) {
 				if j.OwesRollback() || !slices.Contains(settledLedgers[j.State], ledger) {
 					t.Errorf("seed %d: job %d is %s with the error %+v, and its ledger is %q", seed, j.ID, j.State, j.Error, ledger)
 				}
+				if err := checkOutcome(j, ledger); err != nil {
+					t.Errorf("seed %d: job %d: %v", seed, j.ID, err)
+				}
 			}
 			t.Logf("seed %d: %v", seed, outcomes)
 			e.checkConvergence()
 			e.checkState()
 		})
 	}
+}
+
+// checkOutcome checks that the ending of an order names each effect in its ledger, and claims no other.
+func checkOutcome(j *job.Job, ledger string) error {
+	outcome := cmp.Or(j.Steps.SagaState().Outcome, &job.SagaOutcome{})
+	effects := strings.Fields(ledger)
+	for step, undo := range map[string]string{"charge": "refund", "reserve": "release", "ship": ""} {
+		isUndone := slices.Contains(effects, undo)
+		stands := slices.Contains(effects, step) && !isUndone
+		isListedRight := slices.Contains(outcome.Undone, step) == isUndone && slices.Contains(outcome.Standing, step) == stands
+		if !isListedRight && !slices.Contains(outcome.Unknown, step) {
+			return fmt.Errorf("the outcome %+v misreports %s, and the ledger is %q", outcome, step, ledger)
+		}
+	}
+	return nil
 }
 
 // settle waits for an order, and acts as its operator. It continues an undecided saga, and rolls it back if it is

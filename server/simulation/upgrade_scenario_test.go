@@ -23,6 +23,7 @@ func TestUpgradeScenario(t *testing.T) {
 var upgradeScenarios = map[int][]func(*scenarioRun) func(){
 	1: {upgradeOrderedJob, upgradeLimitedJob, upgradeTemplates, upgradeFailedChild, upgradeEditedJob, upgradeSleepingJob},
 	2: {upgradeDeclaredTask, upgradeKeptOutput, upgradeLockHolder, upgradeRateLimitedJob},
+	3: {upgradeSagas},
 }
 
 // runUpgradeScenario creates work under the given cluster version, and finishes it under the newest one.

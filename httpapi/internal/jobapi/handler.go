@@ -136,7 +136,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Permission:  access.Operate,
 			Summary:     "Roll back the undecided saga of a job",
 			Description: "Runs the stored compensations of a job that failed with the error kind saga_undecided, latest first. " +
-				"A step whose outcome is unknown is taken to have had no effect. The job is scheduled until the rollback ends; see steps.sagas. " +
+				"A step whose outcome is unknown is not undone, and stays listed in steps.sagas.outcome. The job is scheduled until the rollback ends; see steps.sagas. " +
 				"Also resumes a rollback after compensation_failed, and rolls back a job that was cancelled by force. " +
 				"Changes nothing if the job is already rolling back, and returns 409 for any other job.",
 			Revision:    h.revision,

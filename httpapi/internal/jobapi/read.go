@@ -88,6 +88,9 @@ func withoutLargeFields(j *job.Job) *job.Job {
 
 	if j.UsesSteps() {
 		short.Steps = &job.Steps{Suspended: j.Steps.IsSuspended(), Sagas: briefSagas(j.Steps.SagaState())}
+		if j.OwesRollback() { // job.Job.HasCancelledSaga needs it
+			short.Steps.Cleanup = j.Steps.Cleanup
+		}
 	}
 
 	if n := len(j.Attempts); n > 0 {

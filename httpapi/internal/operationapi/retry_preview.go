@@ -24,12 +24,39 @@ func (h *Handler) subtractSkippedJobs(ctx context.Context, preview *api.Operatio
 	owned.Owned = true
 	var err error
 	preview.Owned, err = subtract(owned, func(j *model.Job) bool { return h.isAwaitedChild(ctx, j) })
-	if err != nil || !slices.Contains(filter.States, job.Scheduled) {
+	if err != nil {
+		return err
+	}
+	if err := h.subtractSkippedDeadLetters(ctx, preview, filter); err != nil || !slices.Contains(filter.States, job.Scheduled) {
 		return err
 	}
 
 	filter.States = []job.State{job.Scheduled}
 	_, err = subtract(filter, func(j *model.Job) bool { return waitsOnlyForDelay(j, h.Machine.Now()) })
+	return err
+}
+
+// subtractSkippedDeadLetters is like subtractSkippedJobs for the dead letters that are not owned. It also counts the
+// undecided sagas. It examines jobs only for countJobsTimeout, and takes the others to be retried.
+func (h *Handler) subtractSkippedDeadLetters(ctx context.Context, preview *api.OperationPreview, filter model.JobFilter) error {
+	filter.States = slices.DeleteFunc(slices.Clone(filter.States), func(s job.State) bool { return !s.DeadLetter() })
+	if len(filter.States) == 0 {
+		return nil
+	}
+
+	found := api.DeadLetterResult{DryRun: true}
+	var unmatched int64
+	_, _, err := h.countAllExcept(ctx, filter, func(j *model.Job) bool {
+		if !h.classifyForRetry(ctx, j, &found) {
+			unmatched++
+		}
+		return false
+	})
+
+	preview.Matched = max(0, preview.Matched-(unmatched-found.Owned))
+	preview.CancelledSagas = found.CancelledSagas
+	preview.UndecidedSagas = found.UndecidedSagas
+	preview.NeedStep = found.NeedStep
 	return err
 }
 

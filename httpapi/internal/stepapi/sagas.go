@@ -24,7 +24,8 @@ var sagaActions = map[string]command.SagaAction{
 	wire.SagaAbandon:    command.SagaAbandon,
 }
 
-// updateSaga records an event in a saga block. If a step may not begin, it asks the agent to end the attempt.
+// updateSaga records an event in a saga block. If a step may not begin or the block may not finish, it asks the agent
+// to end the attempt.
 func (s *Session) updateSaga(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) (err error) {
 	saga := req.Saga
 	principal := access.Resolve(s.Machine, s.identity)
@@ -57,7 +58,11 @@ func (s *Session) updateSaga(ctx context.Context, j *model.Job, req *wire.Step, 
 		return err
 	}
 	ack.CancelRequested = j.AwaitsHandlerStop()
-	if saga.Action == wire.SagaBegin {
+	switch saga.Action {
+	case wire.SagaFinish:
+		// A handler that cleans up must continue instead, so that it receives the cancellation at its next step.
+		ack.Replay = j.Sagas().HasSteps(saga.Name) && !j.CleaningUp()
+	case wire.SagaBegin:
 		step := j.Sagas().Step(saga.Step)
 		hasBegun := step != nil && (saga.Attempt == 0 || step.Fence == req.Fence && step.Call == saga.Attempt)
 		ack.Replay = !hasBegun

@@ -55,7 +55,7 @@ func TestCancellationOfSuspendedChild(t *testing.T) {
 
 			f.MustApply(&command.Cancel{Job: f.id})
 			if test.isUndecided {
-				f.wantUndecided(`"s" was interrupted`)
+				f.wantUndecided(`"s" may have done its work`)
 				return
 			}
 			f.undo("charge")
@@ -94,7 +94,7 @@ func TestCancellationLetsRunningStepFinish(t *testing.T) {
 	}
 }
 
-func TestCancellationDuringLastStepUndoesNothing(t *testing.T) {
+func TestLateCancellationLeavesIrreversibleBlock(t *testing.T) {
 	f := newSagaFixture(t, nil)
 	f.compensated("charge")
 	f.begin("ship")
@@ -104,6 +104,95 @@ func TestCancellationDuringLastStepUndoesNothing(t *testing.T) {
 	f.end(job.OutcomeReplay, job.Scheduled)
 	f.WantJobState(f.id, job.Cancelled)
 	f.wantHistory("charge", "ship")
+	if warning := f.Job(f.id).Warning; warning != `the saga "order" finished, and stands; standing: charge, ship` {
+		t.Errorf("the warning is %q", warning)
+	}
+}
+
+// finishAfterCancellation cancels the job during the last step of a reversible block, and then ends the block.
+func (f stepsFixture) finishAfterCancellation() {
+	f.compensated("reserve", "charge")
+	f.begin("look", noEffect)
+	f.MustApply(&command.Cancel{Job: f.id, Reason: "too late"})
+	f.steps("look")
+	f.MustApply(f.saga(command.SagaFinish, ""))
+}
+
+func TestLateCancellationRollsBackReversibleBlock(t *testing.T) {
+	for name, test := range map[string]struct {
+		cleansUp bool
+		end      func(f stepsFixture)
+	}{
+		"the agent replays":   {end: func(f stepsFixture) { f.end(job.OutcomeReplay, job.Scheduled) }},
+		"the agent is lost":   {end: func(f stepsFixture) { f.end(job.OutcomeLost, job.Pending) }},
+		"the handler returns": {end: func(f stepsFixture) { f.complete("1") }},
+		"the handler cleans up": {cleansUp: true, end: func(f stepsFixture) {
+			f.wantWait("nap", "", job.Day, "pending")
+			f.suspend("nap")
+			f.dispatch()
+			f.wantWait("nap", "", job.Day, job.JobCancelledKind)
+			f.MustApply(f.saga(command.SagaFinish, ""))
+			f.steps("clean")
+			f.complete("1")
+		}},
+		"the handler continues as new": {cleansUp: true, end: func(f stepsFixture) {
+			f.MustApply(&command.ContinueJob{Job: f.id, Fence: f.fence()})
+			f.end(job.OutcomeReplay, job.Scheduled)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSagaFixture(t, nil)
+			if test.cleansUp {
+				f.MustApply(&command.AllowCleanup{Job: f.id, Fence: f.fence(), Timeout: job.Minute})
+			}
+			f.finishAfterCancellation()
+			test.end(f)
+			f.undo("charge", "reserve")
+			if j := f.Job(f.id); j.State != job.Cancelled || j.CancelReason != "too late" || j.Result != nil {
+				t.Errorf("the job is %s, with the reason %q and the result %s", j.State, j.CancelReason, j.Result)
+			}
+		})
+	}
+}
+
+func TestLateCancellationSeesStepsFromBeforeRetry(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.compensated("charge")
+	f.begin("ship")
+	f.steps("ship")
+	f.compensated("points")
+	f.MustApply(f.saga(command.SagaFinish, ""))
+	f.fail()
+
+	f.MustApply(&command.Retry{Job: f.id, From: "points"})
+	f.dispatch()
+	f.compensate("charge")
+	f.begin("points", expected)
+	f.MustApply(&command.Cancel{Job: f.id})
+	f.compensate("points")
+	f.steps("points")
+	f.MustApply(f.saga(command.SagaFinish, ""))
+	f.end(job.OutcomeReplay, job.Scheduled)
+	f.WantJobState(f.id, job.Cancelled)
+	f.wantOutcome(job.SagaOutcome{Standing: []string{"charge", "ship", "points"}})
+}
+
+func TestBulkRetrySkipsSagaThatWasCancelledWithCleanup(t *testing.T) {
+	f := newSagaFixture(t, nil)
+	f.MustApply(&command.AllowCleanup{Job: f.id, Fence: f.fence(), Timeout: job.Minute})
+	f.compensated("charge")
+	f.call("ship", 1, timedOut, retried)
+	f.suspend("ship")
+	f.MustApply(&command.Cancel{Job: f.id, Reason: "changed my mind"})
+	f.dispatch()
+	f.MustApply(f.saga(command.SagaLeave, ""))
+	f.MustApply(f.saga(command.SagaAbandon, ""))
+	f.end(job.OutcomeReplay, job.Scheduled)
+	f.wantUndecided("cancellation reason: changed my mind")
+
+	if n := f.MustApply(&command.RetryDeadLetters{Jobs: []job.ID{f.id}}).AffectedCount; n != 0 {
+		t.Error("a bulk retry has continued the cancelled job")
+	}
 }
 
 func TestCancellationReplaysHandlerThatMissedChild(t *testing.T) {

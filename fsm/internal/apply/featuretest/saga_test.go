@@ -155,12 +155,12 @@ func TestFinishedSagaIsNotRolledBack(t *testing.T) {
 	f := newSagaFixture(t, nil)
 	f.compensated("charge")
 	f.MustApply(f.saga(command.SagaFinish, ""))
-	if j := f.Job(f.id); j.Steps.Sagas != nil || j.Ledger.Sagas != nil {
+	if j := f.Job(f.id); j.InSaga() || len(j.SagaLedger().Compensations) > 0 {
 		t.Errorf("the finished block has left %+v and %+v", j.Steps.Sagas, j.Ledger.Sagas)
 	}
 	f.steps("mail!")
 	f.rethrow("mail!")
-	f.wantError(job.Failed, "boom", "")
+	f.wantError(job.Failed, "boom", `the saga "order" finished, and stands; standing: charge`)
 }
 
 func TestSagaWithNothingToUndoCanBeRetried(t *testing.T) {
@@ -194,7 +194,7 @@ func TestLastAttemptCrashes(t *testing.T) {
 		undecided string
 	}{
 		"between steps": {before: func(stepsFixture) {}, undone: []string{"charge"}},
-		"in a step":     {before: func(f stepsFixture) { f.begin("ship") }, undecided: `"ship" was interrupted`},
+		"in a step":     {before: func(f stepsFixture) { f.begin("ship") }, undecided: `"ship" may have done its work`},
 		"in a step that is always compensated": {
 			before: func(f stepsFixture) { f.begin("reserve", always) },
 			undone: []string{"reserve", "charge"},
@@ -297,7 +297,7 @@ func TestUndecidedSagaNamesEveryStepToCheck(t *testing.T) {
 	f.begin("hotel")
 	f.fail()
 	f.wantUndecided(`no error left the block; step "charge" has done work, but its compensation is not stored`)
-	f.wantUndecided(`step "flight" was interrupted, and may have done its work; step "hotel" was interrupted`)
+	f.wantUndecided(`step "flight" may have done its work; step "hotel" may have done its work`)
 }
 
 func TestUndecidedSagaLimitsItsReasons(t *testing.T) {
@@ -375,7 +375,7 @@ func TestUndecidedChildLeavesParentUndecided(t *testing.T) {
 	child.fail()
 	f.MustApply(f.saga(command.SagaLeave, ""))
 	f.rethrow("s")
-	f.wantUndecided(`"s" was interrupted`)
+	f.wantUndecided(`"s" may have done its work`)
 	f.MustReject(&command.Retry{Job: f.id, From: "s"}, "rollback_owed")
 
 	f.MustApply(&command.RollBackJob{Job: child.id})

@@ -29,7 +29,7 @@ func (f stepsFixture) steps(names ...string) {
 	for _, name := range names {
 		c := &command.SaveStep{Job: f.id, Fence: f.fence(), Name: name, After: f.seen(), Attempt: 1, Digest: "d"}
 		if strings.HasSuffix(name, "!") {
-			c.Error = &job.Failure{Kind: "boom"}
+			c.Error = &job.Failure{Kind: "boom", Permanent: true}
 		} else {
 			c.Result = largeResult
 		}

@@ -10,23 +10,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // A job that would finish inside a saga block rolls back instead. It stays scheduled, with its keys, and
 // job.Rollback holds the outcome that it gets afterward.
-
-// The kinds of errors with which agents report work that they have stopped or lost.
-const (
-	timeoutErrorKind = "timeout"
-	crashErrorKind   = "worker_crashed"
-)
-
-// WasInterrupted reports whether an attempt ended at a point that its handler did not choose.
-func WasInterrupted(outcome job.Outcome, cause *job.Failure) bool {
-	isStopped := outcome == job.OutcomeLost || outcome == job.OutcomeTimedOut || outcome == job.OutcomeCancelled
-	return isStopped || cause != nil && (cause.Kind == crashErrorKind || cause.Kind == timeoutErrorKind && outcome == job.OutcomeFailed)
-}
 
 // EndSagaAttempt changes the state that j, which has not been stored yet, has reached through c, if a saga requires it.
 func (a *DurableStepApplier) EndSagaAttempt(old, j *model.Job, c *command.FinishAttempt) {
@@ -64,6 +53,9 @@ func (a *DurableStepApplier) EndSagaAttempt(old, j *model.Job, c *command.Finish
 		j.FinishedAt = a.Now
 		sagas.Abandoned = nil
 	default:
+		if a.SchemaVersion >= gate.LateCancellation && old.CleaningUp() {
+			j.CancelReason = old.CancelReason
+		}
 		a.beginRollback(j, outcome, seen)
 		ledger := j.Ledger.Sagas
 		ledger.CausedBy = c.Fence
@@ -71,7 +63,7 @@ func (a *DurableStepApplier) EndSagaAttempt(old, j *model.Job, c *command.Finish
 
 		// Broken or changed code must not roll back every job that reaches it.
 		hasDiverged := c.Error != nil && c.Error.Kind == job.DivergedKind
-		isHandlersFault := hasDiverged || !hasLeft && !WasInterrupted(c.Outcome, c.Error)
+		isHandlersFault := hasDiverged || !hasLeft && len(ledger.Overtaken) == 0 && !WasInterrupted(c.Outcome, c.Error)
 		ledger.Outside = outcome != job.Cancelled && isHandlersFault
 	}
 }
@@ -147,12 +139,13 @@ func (a *DurableStepApplier) doubtAbout(j *model.Job, step job.SagaStep, seen in
 
 	finished := a.history.Finished(j, step.Name)
 	hasCompleted := finished != nil && finished.Error == nil
+	hasDoneWork := hasCompleted && (a.SchemaVersion < gate.SagaOutcomes || model.HasDoneWork(finished))
 	switch {
 	case step.AwaitsCompensation && (hasCompleted || step.HasCompletedChild):
 		return fact.CompensationMissing.Text(step.Name)
 	case hasCompleted && finished.Number > seen, finished == nil && step.HasCompletedChild:
 		return fact.SagaMayHaveEnded.Text(step.Name)
-	case !hasCompleted && (step.Interrupted || step.Fence != 0):
+	case !hasDoneWork && (step.Interrupted || step.Fence != 0):
 		return fact.StepOutcomeUnknown.Text(step.Name)
 	}
 	return ""
@@ -163,7 +156,8 @@ func (a *DurableStepApplier) doubtAbout(j *model.Job, step job.SagaStep, seen in
 func (a *DurableStepApplier) beginRollback(j *model.Job, outcome job.State, seen int) {
 	sagas := j.EditSagas()
 	sagas.Rollback = &job.Rollback{State: outcome, Error: j.Error}
-	j.Ledger.Sagas = &model.SagaLedger{Compensations: j.Ledger.Sagas.Compensations, Seen: seen}
+	ledger := j.Ledger.Sagas
+	j.Ledger.Sagas = &model.SagaLedger{Compensations: ledger.Compensations, Overtaken: ledger.Overtaken, Seen: seen}
 
 	for i := range j.Steps.ChildSteps {
 		s := &j.Steps.ChildSteps[i]
@@ -289,7 +283,10 @@ func (a *DurableStepApplier) CloseRollback(j *model.Job) job.State {
 	if isCaught {
 		a.resumeAfterRollback(j)
 	}
-	removeSagaSteps(j, func(step job.SagaStep) bool { return slices.Contains(names, step.Saga) })
+	a.history.RefreshSagaSteps(j)
+	for _, name := range names {
+		a.closeSaga(j, j.RemainsOfSaga(name))
+	}
 	sagas.Abandoned = nil
 	sagas.Rollback = nil
 	sagas.CancelRequested = false

@@ -13,7 +13,7 @@ import (
 
 // A saga block's steps are recorded before they run, and their compensations before their results. The cluster
 // therefore needs no handler to know what a rollback owes, and which outcomes are unknown. This file keeps those
-// records, saga_rollback.go begins a rollback, and package children runs it.
+// records, saga_close.go ends a block, saga_rollback.go begins a rollback, and package children runs it.
 
 // updateSaga records an event in a saga block. Like saveDurableStep, it emits no event.
 func (a *DurableStepApplier) updateSaga(c *command.UpdateSaga) *job.Error {
@@ -27,17 +27,16 @@ func (a *DurableStepApplier) updateSaga(c *command.UpdateSaga) *job.Error {
 
 	j := new(*old).EditSteps()
 	sagas := j.EditSagas()
-	inBlock := func(step job.SagaStep) bool { return step.Saga == c.Saga }
 	switch c.Action {
 	case command.SagaBegin:
 		err = a.beginSagaStep(j, c)
 	case command.SagaCompensate:
-		err = storeSagaResult(j, c)
+		err = a.storeSagaResult(j, c)
 	case command.SagaFinish:
-		removeSagaSteps(j, inBlock)
+		a.finishSaga(j, c.Saga)
 	case command.SagaLeave:
 		// A block without steps may have finished in an earlier attempt. Its error says nothing about the others.
-		if slices.ContainsFunc(sagas.Steps, inBlock) {
+		if sagas.HasSteps(c.Saga) {
 			j.Ledger.Sagas.LeftBy = c.Fence
 		}
 	case command.SagaAbandon:
@@ -66,7 +65,7 @@ func (a *DurableStepApplier) beginSagaStep(j *model.Job, c *command.UpdateSaga) 
 		return nil
 	}
 
-	step, err := findOrAddSagaStep(j, c)
+	step, err := a.joinSaga(j, c)
 	if err != nil {
 		return err
 	}
@@ -89,8 +88,8 @@ func (a *DurableStepApplier) beginSagaStep(j *model.Job, c *command.UpdateSaga) 
 }
 
 // storeSagaResult stores the compensation that the handler has built from a step's result.
-func storeSagaResult(j *model.Job, c *command.UpdateSaga) *job.Error {
-	step, err := findOrAddSagaStep(j, c)
+func (a *DurableStepApplier) storeSagaResult(j *model.Job, c *command.UpdateSaga) *job.Error {
+	step, err := a.joinSaga(j, c)
 	if err != nil {
 		return err
 	}
@@ -98,22 +97,31 @@ func storeSagaResult(j *model.Job, c *command.UpdateSaga) *job.Error {
 	return setCompensation(j, step, c.Compensation)
 }
 
-func findOrAddSagaStep(j *model.Job, c *command.UpdateSaga) (*job.SagaStep, *job.Error) {
+// joinSaga returns the record of the step that c names.
+func (a *DurableStepApplier) joinSaga(j *model.Job, c *command.UpdateSaga) (*job.SagaStep, *job.Error) {
+	if err := a.reopenSaga(j, c.Saga); err != nil {
+		return nil, err
+	}
+	return a.findOrAddSagaStep(j, c.Saga, c.Step)
+}
+
+func (a *DurableStepApplier) findOrAddSagaStep(j *model.Job, saga, name string) (*job.SagaStep, *job.Error) {
 	sagas := j.Steps.Sagas
-	if sagas.Step(c.Step) == nil {
+	if sagas.Step(name) == nil {
 		if len(sagas.Steps) >= job.MaxSagaSteps {
 			return nil, fact.TooManySagaSteps.Reject(job.MaxSagaSteps)
 		}
 
-		added := job.SagaStep{Name: c.Step}
-		if open := j.Steps.ChildStep(c.Step); open != nil { // new code has put a block around the step
+		added := job.SagaStep{Name: name}
+		if open := j.Steps.ChildStep(name); open != nil { // new code has put a block around the step
 			added.UnfinishedChildren = open.Children.Created - open.Children.Completed - open.Children.Failed
 		}
 		sagas.Steps = append(sagas.Steps, added)
 	}
 
-	step := sagas.Step(c.Step)
-	step.Saga = c.Saga
+	step := sagas.Step(name)
+	step.Saga = saga
+	a.history.refreshSagaStep(j, step)
 	return step, nil
 }
 
@@ -156,7 +164,7 @@ func withoutMatches[T any](list []T, matches func(T) bool) (kept []T) {
 // dropEmptySagas removes the saga state of j if nothing is left in it.
 func dropEmptySagas(j *model.Job) {
 	s := j.Sagas()
-	if len(s.Steps)+len(s.Abandoned)+len(s.RolledBack) == 0 && s.Rollback == nil && !s.CancelRequested {
+	if len(s.Steps)+len(s.Abandoned)+len(s.RolledBack)+len(s.Closed)+s.MoreClosed == 0 && s.Rollback == nil && !s.CancelRequested {
 		j.Steps.Sagas = nil
 		if j.SagaLedger().CausedBy == 0 {
 			j.Ledger.Sagas = nil
@@ -227,5 +235,6 @@ func rewindSagas(j *model.Job, plan *retryplan.JobPlan) {
 	for i := range sagas.RolledBack {
 		sagas.RolledBack[i].After = plan.Renumber(sagas.RolledBack[i].After)
 	}
+	sagas.Closed = rewindClosedSagas(sagas.Closed, plan)
 	dropEmptySagas(j)
 }
