@@ -262,6 +262,7 @@ func (a *app) previewDeadLetters(
 	ctx context.Context, preview api.DeadLetterResult, effect string, previewOnly bool,
 ) (confirmed bool, err error) {
 	a.noteOwnedJobs(preview.Owned)
+	a.noteRetriedSagas(preview.UndecidedSagas, preview.CancelledSagas)
 	if len(preview.NeedStep) > 0 {
 		a.out.StderrPrintf("%v\n", a.needStepError(preview.NeedStep))
 	}
@@ -356,7 +357,7 @@ func (a *app) explainOwnedJob(ctx context.Context, ids []job.ID) error {
 		}
 
 		switch {
-		case j.OwesRollback() && j.Steps.Sagas.Rollback.State == job.Cancelled && !j.Steps.Sagas.Rollback.Decided:
+		case j.HasCancelledSaga():
 			hint := "undo its steps with " + a.command("job rollback %d", id) + ", or continue it anyway with " + a.command("job retry %d", id)
 			return exit.Failuref(hint, "job %d was skipped because it was cancelled during its saga", id)
 		case j.Parent != nil:

@@ -95,6 +95,10 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bu
 			return err
 		}
 		a.noteOwnedJobs(preview.Owned)
+		a.noteRetriedSagas(preview.UndecidedSagas, preview.CancelledSagas)
+		if len(preview.NeedStep) > 0 {
+			a.out.StderrPrintf("%v\n", a.needStepError(preview.NeedStep))
+		}
 		if preview.MatchedIsLowerBound {
 			a.out.StderrPrintf("counting stopped early; for an exact count, narrow the filter with created_after, state, type or queue\n")
 		}

@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/spf13/cobra"
 )
 
@@ -13,8 +16,8 @@ func newJobRollbackCmd(a *app) *cobra.Command {
 		Use:   "rollback ID...",
 		Short: "Roll back the undecided sagas of failed jobs",
 		Long: `Run the stored compensations of a failed job whose saga is undecided, latest first. A step whose
-outcome is unknown is taken to have had no effect, so check it first. To continue the saga
-instead, use "job retry".
+outcome is unknown is not undone, so check the steps that "job show" lists first. To continue
+the saga instead, use "job retry".
 
 The command also resumes a rollback that stopped at a failed compensation, and rolls back a job
 that was cancelled with --force.`,
@@ -26,22 +29,36 @@ that was cancelled with --force.`,
 	}
 }
 
-// undoneText names the steps that the rollbacks of a job have undone.
-func undoneText(j *job.Job) string {
+// sagaFields returns the labels and values that name the steps of a job's sagas. A standing step that a rollback has
+// yet to undo is listed only as not undone.
+func sagaFields(j *job.Job) []any {
 	sagas := j.Steps.SagaState()
-	var undone []string
-	for _, saga := range sagas.RolledBack {
-		undone = append(undone, saga.Undone...)
+	outcome := cmp.Or(sagas.Outcome, &job.SagaOutcome{})
+	var owed []string
+	if j.IsRollingBack() || j.State.Terminal() {
+		owed = sagas.Owed()
 	}
-	return strings.Join(append(undone, sagas.Undone()...), ", ")
+	standing := slices.DeleteFunc(slices.Clone(outcome.Standing), func(step string) bool { return slices.Contains(owed, step) })
+
+	return []any{
+		"undone", strings.Join(outcome.Undone, ", "),
+		"not undone", strings.Join(owed, ", "),
+		"standing", strings.Join(standing, ", "),
+		"unknown outcome", strings.Join(outcome.Unknown, ", "),
+		"running steps", strings.Join(outcome.Running, ", "),
+	}
 }
 
-// owedText names the steps that a job has yet to undo, if it is rolling back or has finished inside a saga.
-func owedText(j *job.Job) string {
-	if !j.IsRollingBack() && !j.State.Terminal() {
-		return ""
+// noteRetriedSagas explains what a bulk retry will do with the undecided sagas among its jobs.
+func (a *app) noteRetriedSagas(undecided, cancelled int64) {
+	if cancelled > 0 {
+		a.out.StderrPrintf("skipping %s with an undecided saga; undo each with %s\n",
+			textutil.FormatCount(cancelled, "cancelled job"), a.command("job rollback ID"))
 	}
-	return strings.Join(j.Steps.SagaState().Owed(), ", ")
+	if undecided > 0 {
+		a.out.StderrPrintf("the retry continues %s; each step with an unknown outcome runs again, with the same idempotency key\n",
+			textutil.FormatCount(undecided, "undecided saga"))
+	}
 }
 
 // undoingText describes what a job that is rolling back waits for.

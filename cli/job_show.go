@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -77,7 +79,8 @@ func (a *app) waitReasons(ctx context.Context, j *job.Job) ([]string, error) {
 		return nil, err
 	}
 
-	reasons := a.reasonLines(explanation.Reasons)
+	hasOwnFields := func(reason api.Reason) bool { return reason.Kind == api.ReasonSaga }
+	reasons := a.reasonLines(slices.DeleteFunc(explanation.Reasons, hasOwnFields))
 	if isReleasable {
 		for _, suggestion := range explanation.Suggestions {
 			reasons = append(reasons, a.adviceText(suggestion))
@@ -103,15 +106,16 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		state, note = j.StateLabel(), ""
 	}
 
-	err := a.out.PrintFields(
+	status := []any{
 		"job", j.ID,
 		"type", j.Type,
 		"queue", j.Queue,
 		"state", state,
 		"note", note,
 		"waiting", strings.Join(reasons, "; "),
-		"undone", undoneText(j),
-		"not undone", owedText(j),
+		"cancel reason", pendingCancelReason(j),
+	}
+	err := a.out.PrintFields(append(slices.Concat(status, sagaFields(j)),
 		"schedule", jobScheduleText(j),
 		"step", stepRefText(j.RunStep),
 		"parent", parentText(j.Parent),
@@ -141,7 +145,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"ordering key", j.OrderingKey,
 		"trace ID", describeTrace(j.Traceparent),
 		"idempotency key", j.IdempotencyKey,
-	)
+	)...)
 	if err != nil {
 		return err
 	}
@@ -165,6 +169,15 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		a.out.PrintSection("error", failureText(j.Error)+"\n"+j.Error.Stack)
 	}
 	return nil
+}
+
+// pendingCancelReason returns the reason for a cancellation that has not made the job cancelled. Once it has, the
+// job's note shows the reason.
+func pendingCancelReason(j *job.Job) string {
+	if j.State == job.Cancelled {
+		return ""
+	}
+	return j.CancelReason
 }
 
 func jobPayloadText(j *job.Job) string {
