@@ -31,7 +31,7 @@ async function createUndecidedJob({ api, url, namespace }, isCancelled = false) 
 
   await record(1, { action: "compensate", step: "charge", job: { type: "refund" } });
   await record(2, { action: "begin", step: "ship", attempt: 1 }); // its outcome is never reported
-  if (isCancelled) await api("POST", `/v1/jobs/${id}/cancel`);
+  if (isCancelled) await api("POST", `/v1/jobs/${id}/cancel`, { reason: "changed my mind" });
   send({ result: { ...attempt, outcome: "failed", error: { kind: "error", message: "broken", permanent: true } } });
   await until(async () => (await api("GET", `/v1/jobs/${id}`)).state === "failed");
   socket.close();
@@ -43,9 +43,12 @@ export async function an_undecided_saga_can_be_rolled_back(t) {
   const { page, visit, enter, confirm } = t;
   const id = await createUndecidedJob(t);
   await visit(`jobs/${id}`);
-  await page.getByRole("region", { name: "Rollback" }).getByText("Not undone: charge").waitFor();
+  const steps = page.getByRole("region", { name: "Saga" });
+  await steps.getByText("Not undone: charge").waitFor();
+  await steps.getByText("Unknown outcome: ship").waitFor();
 
   await enter(page.getByRole("button", { name: "Roll back" }));
+  await t.dialog.getByText("so check them first: ship").waitFor();
   await confirm();
   await page.getByRole("heading", { level: 1, name: /rolling back/ }).waitFor();
   await page.getByRole("button", { name: "Force cancel" }).waitFor();
@@ -71,14 +74,27 @@ export async function a_cancelled_saga_continues_only_after_a_warning(t) {
   await enter(button("Retry"));
   await expectRefusal();
   await enter(button("Retry all"));
-  await confirm();
   await expectRefusal();
 
   await visit(`jobs/${id}`);
+  await t.expectText("Reason for the cancellation: changed my mind");
   await enter(button("Retry"));
   await dialog.getByText("This job was cancelled. A retry continues its saga").waitFor();
   await confirm();
   await t.state("pending");
+}
+
+/** @param {Tools} t */
+export async function a_bulk_retry_counts_only_the_sagas_that_it_continues(t) {
+  const { visit, button, dialog, enter } = t;
+  await createUndecidedJob(t, true);
+  await createUndecidedJob(t);
+
+  await visit("jobs?filter=state%3Dfailed");
+  await enter(button("Retry all"));
+  await dialog.getByText("This continues 1 undecided saga. Each step with an unknown outcome runs again").waitFor();
+  await dialog.getByText("It skips 1 cancelled job").waitFor();
+  await dialog.getByRole("button", { name: "Retry 1 job" }).waitFor();
 }
 
 /** @param {Tools} t */

@@ -12,6 +12,12 @@ export const isRollingBack = (job) => !!job.steps?.sagas?.rollback && !job.finis
 export const owesRollback = (job) => !!job.steps?.sagas?.rollback && job.state === "failed";
 
 /**
+ * Reports whether a job is a dead letter whose saga an operator must continue or roll back.
+ * @param {Api<"Job">} job
+ */
+export const isUndecided = (job) => owesRollback(job) && !job.steps?.sagas?.rollback?.decided;
+
+/**
  * Reports whether a job finishes when its rollback does, so that its handler never runs again.
  * @param {Api<"Job">} job
  */
@@ -21,26 +27,14 @@ export const endsAfterRollback = (job) => isRollingBack(job) && job.steps?.sagas
  * Reports whether a job was cancelled during a saga that is still undecided. A retry would continue the saga.
  * @param {Api<"Job">} job
  */
-export function isCancelledSaga(job) {
-  const rollback = job.steps?.sagas?.rollback;
-  return owesRollback(job) && rollback?.state === "cancelled" && !rollback.decided;
-}
+export const isCancelledSaga = (job) =>
+  isUndecided(job) && (job.steps?.sagas?.rollback?.state === "cancelled" || !!job.steps?.cleanup?.until);
 
 /**
  * Reports whether a job has a saga block that has neither ended normally nor been rolled back.
  * @param {Api<"Job">} job
  */
 export const isInSaga = (job) => !!job.steps?.sagas?.steps?.length;
-
-/**
- * Names the steps that a job's rollbacks have undone, in that order.
- * @param {Api<"Job">} job
- */
-export function undoneSteps(job) {
-  const { steps = [], rolled_back = [] } = job.steps?.sagas ?? {};
-  const current = steps.filter((step) => step.undone).map((step) => step.name);
-  return [...rolled_back.flatMap((saga) => saga.undone ?? []), ...current.toReversed()];
-}
 
 /**
  * Names the steps whose compensations a rollback has yet to complete, in the order in which they run.
@@ -53,4 +47,30 @@ export function owedSteps(job) {
     .filter((step) => rollback?.state !== "pending" || abandoned.includes(step.saga))
     .map((step) => step.name)
     .toReversed();
+}
+
+/**
+ * Returns the names of a job's saga steps by outcome. A standing step that a rollback has yet to undo is only in `owed`.
+ * @param {Api<"Job">} job
+ */
+export function sagaOutcome(job) {
+  const { undone = [], standing = [], unknown = [], running = [] } = job.steps?.sagas?.outcome ?? {};
+  const owed = job.finished_at || isRollingBack(job) ? owedSteps(job) : [];
+  return { undone, owed, standing: standing.filter((step) => !owed.includes(step)), unknown, running };
+}
+
+/**
+ * Returns the confirmation for the rollback of a finished job.
+ * @param {Api<"Job">} job
+ */
+export function describeRollback(job) {
+  const { owed, standing, unknown, running } = sagaOutcome(job);
+  const unchecked = [...unknown, ...running].filter((step) => !owed.includes(step));
+  const sentences = [
+    `This undoes these steps: ${owed.join(", ") || "none"}.`,
+    standing.length > 0 && `The work of these steps stands: ${standing.join(", ")}.`,
+    unchecked.length > 0 &&
+      `These steps may have done their work and are not undone, so check them first: ${unchecked.join(", ")}.`,
+  ];
+  return sentences.filter(Boolean).join(" ");
 }

@@ -9,7 +9,7 @@ import { formatCount, formatNumber } from "../lib/format.js";
 import { sameJson } from "../lib/json.js";
 import { toast } from "../lib/toast.js";
 import { bulkActions, untilNow, watchOperation } from "./jobs-bulk.js";
-import { ownerAdvice, textFilterWarning, warningsForMatches } from "./jobs-bulk-warnings.js";
+import { ownerAdvice, sagaRetryWarnings, textFilterWarning, warningsForMatches } from "./jobs-bulk-warnings.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -63,7 +63,8 @@ export function toastResult(response, verb) {
 async function previewRetry(shown) {
   const filter = await untilNow(shown, "finished_before");
   const preview = await send(request("POST", "/v1/dead-letters/retry", { body: { filter, dry_run: true } }));
-  return { ...preview, filter, jobs: formatCount(preview.matched, "job") };
+  const warnings = [...sagaRetryWarnings(preview), textFilterWarning(shown)].join(" ");
+  return { ...preview, filter, warnings, jobs: formatCount(preview.matched, "job") };
 }
 
 /**
@@ -71,9 +72,9 @@ async function previewRetry(shown) {
  * @param {Query} shown
  */
 export async function reviewRetry(shown, which = "") {
-  const { filter, jobs, owned } = await previewRetry(shown);
+  const { filter, jobs, owned, warnings } = await previewRetry(shown);
   return {
-    confirm: `${jobs}${which} will be retried without changes.${skipNotice(owned)} ${textFilterWarning(shown)}`,
+    confirm: `${jobs}${which} will be retried without changes.${skipNotice(owned)} ${warnings}`,
     yes: `Retry ${jobs}`,
     call: request("POST", "/v1/dead-letters/retry", { body: { filter } }),
   };
@@ -107,14 +108,14 @@ export function useNothingToRetry(filter, letters) {
  * @param {Query} shown
  */
 export async function retryWithChanges(shown) {
-  const { filter, jobs: many } = await previewRetry(shown);
+  const { filter, jobs: many, warnings } = await previewRetry(shown);
   const { jobs, total } = await get("/v1/dead-letters", { ...filter, limit: 1 });
   // A job with saved steps rejects any payload, even its own.
   /** @type {(value: {payload?: unknown}, before: {payload?: unknown}) => unknown} */
   const newPayload = ({ payload }, before) => (sameJson(payload, before.payload) ? undefined : payload);
   const response = await openFormDialog({
     title: `Retry ${many}`,
-    text: `Values you enter replace the current values. Leave a field empty to keep it unchanged. ${textFilterWarning(shown)}`,
+    text: `Values you enter replace the current values. Leave a field empty to keep it unchanged. ${warnings}`,
     schema: {
       type: "object",
       properties: {

@@ -10,7 +10,15 @@ import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
 import { retryFromAction, retryRecordedAction, retryWarning } from "./job-retry.js";
 import { jobWarnings } from "../lib/job-warnings.js";
-import { endsAfterRollback, isCancelledSaga, isInSaga, isRollingBack, owedSteps, owesRollback } from "../lib/sagas.js";
+import {
+  describeRollback,
+  endsAfterRollback,
+  isCancelledSaga,
+  isInSaga,
+  isRollingBack,
+  owedSteps,
+  owesRollback,
+} from "../lib/sagas.js";
 import { fieldOf, sameJson } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -189,7 +197,7 @@ export function jobActions(job, advice) {
         label: "Roll back",
         needs: "operate",
         danger: true,
-        confirm: `This undoes these steps: ${owedSteps(job).join(", ") || "none"}. Any other step is taken to have had no effect.`,
+        confirm: describeRollback(job),
         call: atRevision(post("rollback"), job.revision),
         cli: ["job", "rollback", id],
         done: `Job ${id} is rolling back`,

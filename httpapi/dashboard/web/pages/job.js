@@ -12,7 +12,7 @@ import { formatNeeds } from "../lib/resource-units.js";
 import { durationSpan, stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
-import { isRollingBack, owedSteps, undoneSteps } from "../lib/sagas.js";
+import { sagaOutcome } from "../lib/sagas.js";
 import { Stack } from "../lib/stack.js";
 import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
 import { Elapsed, formatBytes, formatDuration, now, Time } from "../lib/format.js";
@@ -77,14 +77,14 @@ function JobPage({ job }) {
       <${Actions} of=${jobActions(job, job.finished_at && !fine ? why.data?.retry : undefined)} on=${jobTarget(job)} />
     </>
     <${Progress} job=${job} />
-    <${Rollback} job=${job} />
+    <${SagaSteps} job=${job} />
     ${
       job.warning &&
       html`<section class="card why waiting" aria-label="Warning">
         <p><b>Warning:</b> ${job.warning}</p>
       </section>`
     }
-    ${job.state === "cancelled" && job.cancel_reason && html`<p class="card why">Reason for the cancellation: ${job.cancel_reason}</p>`}
+    ${job.cancel_reason && html`<p class="card why">Reason for the cancellation: ${job.cancel_reason}</p>`}
     ${isWorking && jobsBehind && html`<section class="card why" aria-label="Waiting jobs"><${Reasons} reasons=${[jobsBehind]} /></section>`}
     ${!fine && html`<${Explanation} job=${job} why=${why} opensStack=${failedItself} />`}
     ${job.steps && html`<${WithPane} root=${root} ...${selection}><${Steps} job=${job} /></>`}
@@ -102,13 +102,18 @@ function JobPage({ job }) {
 }
 
 /** @param {{job: Api<"Job">}} props */
-function Rollback({ job }) {
-  const undone = undoneSteps(job);
-  const owed = job.finished_at || isRollingBack(job) ? owedSteps(job) : [];
-  if (!undone.length && !owed.length) return null;
-  return html`<section class="card why" aria-label="Rollback">
-    ${undone.length > 0 && html`<p><b>Undone:</b> ${undone.join(", ")}</p>`}
-    ${owed.length > 0 && html`<p><b>Not undone:</b> ${owed.join(", ")}</p>`}
+function SagaSteps({ job }) {
+  const { undone, owed, standing, unknown, running } = sagaOutcome(job);
+  const lists = Object.entries({
+    Undone: undone,
+    "Not undone": owed,
+    Standing: standing,
+    "Unknown outcome": unknown,
+    Running: running,
+  }).filter(([, steps]) => steps.length);
+  if (!lists.length) return null;
+  return html`<section class="card why" aria-label="Saga">
+    ${lists.map(([label, steps]) => html`<p key=${label}><b>${label}:</b> ${steps.join(", ")}</p>`)}
   </section>`;
 }
 
@@ -143,7 +148,9 @@ function Explanation({ job, why, opensStack }) {
   const e = job.error;
   const delay = job.ready_at && !job.finished_at && !job.steps?.suspended ? Date.parse(job.ready_at) - now.value : 0;
   // The error of a failed job already shows that it has finished. After a retry, the explanation can be the older one.
-  const reasons = data?.reasons.filter((r) => r.kind !== "finished" || (!bad && job.finished_at)) ?? [];
+  const isShownElsewhere = (/** @type {Api<"Reason">} */ { kind }) =>
+    kind === "saga" || (kind === "finished" && (bad || !job.finished_at));
+  const reasons = data?.reasons.filter((reason) => !isShownElsewhere(reason)) ?? [];
   return html`<section
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
     aria-label="Why the job is not running"

@@ -3,7 +3,7 @@
 import { get, getIfExists, path } from "../lib/api.js";
 import { formatCount } from "../lib/format.js";
 import { countWarnings, jobWarnings } from "../lib/job-warnings.js";
-import { owesRollback } from "../lib/sagas.js";
+import { isUndecided, owesRollback } from "../lib/sagas.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -13,7 +13,21 @@ export const ownerAdvice =
   "The job of a workflow step can be retried only through its run. Retry a child job from its own page or, if its parent has failed, from the parent's.";
 
 export const cancelledSagaAdvice = "A job that was cancelled during its saga can be retried only from its own page.";
+const undecidedSagaWarning =
+  "An undecided saga continues. Each step with an unknown outcome runs again, with the same idempotency key.";
 export const owedRollbackAdvice = "A job with an unfinished saga is kept. Roll it back or delete it on its own page.";
+
+/**
+ * Returns what a retry does with the sagas that its preview has counted.
+ * @param {Api<"OperationPreview"> | Api<"DeadLetterResult">} preview
+ */
+export const sagaRetryWarnings = ({ undecided_sagas, cancelled_sagas, need_step }) =>
+  [
+    undecided_sagas &&
+      `This continues ${formatCount(undecided_sagas, "undecided saga")}. Each step with an unknown outcome runs again, with the same idempotency key.`,
+    cancelled_sagas && `It skips ${formatCount(cancelled_sagas, "cancelled job")}. ${cancelledSagaAdvice}`,
+    need_step && `It skips the jobs that can be retried only from a step: ${need_step.join(", ")}.`,
+  ].filter((warning) => typeof warning === "string");
 
 /** The number of a filter's newest jobs that are checked for warnings. */
 const maxCheckedJobs = 500;
@@ -38,6 +52,7 @@ export async function warningsFor(verb, jobs) {
   );
   const warnings = jobs.flatMap((job) => jobWarnings(verb, loaded.find((full) => full?.id === job.id) ?? job));
   if (verb === "delete") warnings.push(...jobs.filter(owesRollback).map(() => owedRollbackAdvice));
+  if (verb === "retry") warnings.push(...jobs.filter(isUndecided).map(() => undecidedSagaWarning));
   const unchecked = durable.length - loaded.length;
   return [
     ...countWarnings(warnings),

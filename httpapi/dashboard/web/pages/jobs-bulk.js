@@ -18,6 +18,7 @@ import {
   cancelledSagaAdvice,
   owedRollbackAdvice,
   ownerAdvice,
+  sagaRetryWarnings,
   warningsFor,
   warningsForMatches,
 } from "./jobs-bulk-warnings.js";
@@ -268,17 +269,19 @@ export async function applyToMatching(way, shown, set) {
       }))
       .filter((part) => part.matched || part.matched_is_lower_bound);
     const total = parts.reduce((n, part) => n + part.matched, 0);
-    return { parts, total, isExact: !parts.some((part) => part.matched_is_lower_bound) };
+    const sagaWarnings = previews.flatMap(sagaRetryWarnings);
+    return { parts, total, sagaWarnings, isExact: !parts.some((part) => part.matched_is_lower_bound) };
   };
 
-  for (let counted = await count(); counted.parts.length;) {
-    const { parts, total, isExact } = counted;
+  let counted = await count();
+  while (counted.parts.length) {
+    const { parts, total, sagaWarnings, isExact } = counted;
     const queries = parts.map((part) => Object.fromEntries(new URLSearchParams(part.stored)));
     const warnings = await Promise.all(queries.map((query) => warningsForMatches(way.verb, query)));
     const text = html`<p>
         This applies to:${parts.map((p) => html`<br />${formatMatchCount(p)} with <code>${p.text}</code>`)}
       </p>
-      ${paragraphs([...new Set(warnings.flat())])}`;
+      ${paragraphs([...new Set([...sagaWarnings, ...warnings.flat()])])}`;
     const reason = await confirmBulk(way, formatCount(total, "job") + (isExact ? "" : " or more"), text, set);
     if (reason === null) return false;
 
@@ -292,8 +295,9 @@ export async function applyToMatching(way, shown, set) {
       watchOperation(await startOperation(way.verb, filter, { reason: reason || undefined, set }), way);
     return true;
   }
+  const advice = counted.sagaWarnings.join(" ") || ownerAdvice;
   throw new Error(
-    way === retry ? `None of the matching jobs can be retried here. ${ownerAdvice}` : "No job matches any longer.",
+    way === retry ? `None of the matching jobs can be retried here. ${advice}` : "No job matches any longer.",
   );
 }
 
