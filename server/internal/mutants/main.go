@@ -9,7 +9,7 @@
 //	go run ./server/internal/mutants list            print one line per mutant, with fields separated by |
 //	go run ./server/internal/mutants make NAME DIR   write the changed files to DIR and print the overlay's path
 //
-// list.go defines the mutants, and scripts/mutants.sh runs them.
+// list.go and sagas.go define the mutants, and scripts/mutants.sh runs them.
 package main
 
 import (
@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -37,6 +38,8 @@ type mutant struct {
 	needsRootReason string
 	sourceEdits     []sourceEdit
 }
+
+var allMutants = slices.Concat(mutants, sagaMutants)
 
 // sourceEdit replaces a fragment that must occur exactly once in a file.
 type sourceEdit struct{ file, oldText, newText string }
@@ -71,7 +74,7 @@ func mutatedFiles(root string, allMutants []mutant, active string) (map[string]s
 			}
 
 			if n := strings.Count(text, edit.oldText); n != 1 {
-				return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/internal/mutants/list.go",
+				return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/internal/mutants",
 					m.name, edit.file, edit.oldText, n)
 			}
 
@@ -94,7 +97,7 @@ func mutatedFiles(root string, allMutants []mutant, active string) (map[string]s
 
 // writeOverlay writes the changed files to dir and returns the path of the go build overlay file.
 func (m *mutant) writeOverlay(root, dir string) (string, error) {
-	files, err := mutatedFiles(root, mutants, m.name)
+	files, err := mutatedFiles(root, allMutants, m.name)
 	if err != nil {
 		return "", err
 	}
@@ -128,7 +131,7 @@ func run(args []string) error {
 }
 
 func printList() {
-	for _, m := range mutants {
+	for _, m := range allMutants {
 		fmt.Println(strings.Join([]string{
 			m.name, m.removedSafeguard,
 			m.detectingInvariants, m.chaosFaults, m.chaosRunDuration,
@@ -149,7 +152,7 @@ func makeMutant(name, dir string) error {
 		return err
 	}
 
-	for _, m := range mutants {
+	for _, m := range allMutants {
 		if m.name != name {
 			continue
 		}

@@ -10,11 +10,11 @@ import (
 const repoRoot = "../../.."
 
 func TestMutantsMatchTheSource(t *testing.T) {
-	if _, err := mutatedFiles(repoRoot, mutants, ""); err != nil {
+	if _, err := mutatedFiles(repoRoot, allMutants, ""); err != nil {
 		t.Error(err)
 	}
 	seen := map[string]bool{}
-	for _, m := range mutants {
+	for _, m := range allMutants {
 		if seen[m.name] {
 			t.Errorf("%s: duplicate name", m.name)
 		}
