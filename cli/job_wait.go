@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -135,8 +134,6 @@ func jobStatePhrase(s job.State) string {
 // prefix such as "job 7".
 func jobFailureText(j *job.Job) string {
 	switch {
-	case j.State == job.Cancelled && j.Warning != "" && j.Steps.SagaState().Outcome != nil: // the warning names the steps that remain
-		return "was cancelled: " + strings.TrimPrefix(j.CancelReason+"; "+j.Warning, "; ")
 	case cleanupTimedOut(j):
 		return "was cancelled, and its cleanup timed out"
 	case j.State == job.Cancelled && j.CancelReason != "":

@@ -127,10 +127,9 @@ func TestLateCancellationRollsBackReversibleBlock(t *testing.T) {
 		"the agent is lost":   {end: func(f stepsFixture) { f.end(job.OutcomeLost, job.Pending) }},
 		"the handler returns": {end: func(f stepsFixture) { f.complete("1") }},
 		"the handler cleans up": {cleansUp: true, end: func(f stepsFixture) {
-			f.wantWait("nap", "", job.Day, "pending")
-			f.suspend("nap")
+			f.MustApply(&command.EndWaits{Job: f.id, Fence: f.fence(), Seen: f.seen(), Waits: []string{"nap"}, Cancel: true})
+			f.end(job.OutcomeLost, job.Pending)
 			f.dispatch()
-			f.wantWait("nap", "", job.Day, job.JobCancelledKind)
 			f.MustApply(f.saga(command.SagaFinish, ""))
 			f.steps("clean")
 			f.complete("1")
