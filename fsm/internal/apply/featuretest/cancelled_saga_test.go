@@ -127,6 +127,7 @@ func TestLateCancellationRollsBackReversibleBlock(t *testing.T) {
 		"the agent is lost":   {end: func(f stepsFixture) { f.end(job.OutcomeLost, job.Pending) }},
 		"the handler returns": {end: func(f stepsFixture) { f.complete("1") }},
 		"the handler cleans up": {cleansUp: true, end: func(f stepsFixture) {
+			f.wantWait("nap", "", job.Day, "pending")
 			f.MustApply(&command.EndWaits{Job: f.id, Fence: f.fence(), Seen: f.seen(), Waits: []string{"nap"}, Cancel: true})
 			f.end(job.OutcomeLost, job.Pending)
 			f.dispatch()
