@@ -584,6 +584,16 @@ export interface components {
              */
             until?: string;
         };
+        ClosedSaga: {
+            /** @description Whether the block ended normally. */
+            finished?: boolean;
+            /** @description The name of the block. */
+            name: string;
+            /** @description Names the steps whose work was not undone. */
+            standing?: string[];
+            /** @description Names the steps that did not complete, but may have done their work. */
+            unknown?: string[];
+        };
         CollectPolicy: {
             /** @description Submissions with the same type, queue and key are merged into one job. */
             key?: string;
@@ -731,6 +741,11 @@ export interface components {
             awaitingTurn?: number;
             /**
              * Format: int64
+             * @description The number of jobs that the dry run of a retry left out of matched, because they were cancelled during a saga that is still undecided.
+             */
+            cancelledSagas?: number;
+            /**
+             * Format: int64
              * @description The number of jobs that were retried or purged. It is 0 in a dry run.
              */
             changed: number;
@@ -744,7 +759,7 @@ export interface components {
              * @description The number of dead letters that matched.
              */
             matched: number;
-            /** @description The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET /v1/jobs/{id}/explain names the step. */
+            /** @description The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. A dry run leaves them out of matched. GET /v1/jobs/{id}/explain names the step. */
             needStep?: number[];
             /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
             operation?: components["schemas"]["Operation"];
@@ -753,6 +768,11 @@ export interface components {
              * @description The number of jobs that the dry run of a retry left out of matched, because they can be retried only through their run or root job.
              */
             owned?: number;
+            /**
+             * Format: int64
+             * @description The number of matched jobs whose undecided sagas the retry would continue. Their steps with an unknown outcome run again. Present only in a dry run.
+             */
+            undecidedSagas?: number;
         };
         DeadLetters: {
             /** @description The matching jobs grouped by type and error, largest group first. At most 200 groups are listed. */
@@ -2257,6 +2277,16 @@ export interface components {
             /** @description The ID of the job's step, in the run that created the job. */
             step: string;
         };
+        SagaOutcome: {
+            /** @description Names the other steps whose functions or children have not finished. */
+            running?: string[];
+            /** @description Names the steps whose work is done and has not been undone. It includes a step that has completed only some of its children. */
+            standing?: string[];
+            /** @description Names the steps whose compensations have completed, in that order. */
+            undone?: string[];
+            /** @description Names the steps that have not completed, but may have done their work. */
+            unknown?: string[];
+        };
         SagaStep: {
             /**
              * Format: int64
@@ -2274,6 +2304,8 @@ export interface components {
             compensation?: string;
             /** @description The name of the step whose child is the compensation. Omitted until it starts. */
             compensationStep?: string;
+            /** @description Whether the step's function, or the children that it needed, have succeeded. */
+            completed?: boolean;
             /**
              * Format: int64
              * @description The fencing token of the attempt whose call of the step's function has not reported yet.
@@ -2281,7 +2313,7 @@ export interface components {
             fence?: ID;
             /** @description Whether one of the step's children has completed. */
             hasCompletedChild?: boolean;
-            /** @description Whether a call or a child has crashed, timed out or been cancelled while it ran. */
+            /** @description Whether a call or a child may have done its work without succeeding: it crashed, timed out, was cancelled while it ran, or failed with an error that is not permanent. */
             interrupted?: boolean;
             /** @description The name of the step. */
             name: string;
@@ -2302,6 +2334,15 @@ export interface components {
             abandoned?: string[];
             /** @description True while a cancellation waits for the running steps to finish. */
             cancelRequested?: boolean;
+            /** @description The finished and rolled-back blocks that have left work in place, or may have. It is limited to the latest 100 blocks and 1,000 steps. */
+            closed?: components["schemas"]["ClosedSaga"][];
+            /**
+             * Format: int64
+             * @description The number of earlier blocks that `closed` and `outcome` omit.
+             */
+            moreClosed?: number;
+            /** @description Lists the steps of all blocks by what has become of their work. Omitted if its lists would be empty. */
+            outcome?: components["schemas"]["SagaOutcome"];
             /** @description Present from the start of a rollback to its end. If the job has finished, the rollback has stopped. */
             rollback?: components["schemas"]["Rollback"];
             /** @description The blocks whose rollbacks are complete. */
@@ -2764,7 +2805,7 @@ export interface components {
              * @description The number of finished steps that follow those in `done`.
              */
             more?: number;
-            /** @description The state of the saga blocks that have not ended normally. Omitted if there are none. */
+            /** @description The state of the job's saga blocks. Omitted if there are none. */
             sagas?: components["schemas"]["Sagas"];
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];

@@ -307,6 +307,17 @@ class Cleanup(Record):
     """When the cancellation is forced. Omitted until the job is cancelled."""
 
 
+class ClosedSaga(Record):
+    finished: bool
+    """Whether the block ended normally."""
+    name: str
+    """The name of the block."""
+    standing: list[str]
+    """Names the steps whose work was not undone."""
+    unknown: list[str]
+    """Names the steps that did not complete, but may have done their work."""
+
+
 class CollectPolicy(Record):
     key: str | None
     """Submissions with the same type, queue and key are merged into one job."""
@@ -372,6 +383,9 @@ class DeadLetterResult(Record):
     awaiting_turn: int | None
     """The number of retried jobs that are waiting because of their schedule's overlap policy. Each schedule
     runs them one at a time."""
+    cancelled_sagas: int | None
+    """The number of jobs that the dry run of a retry left out of matched, because they were cancelled
+    during a saga that is still undecided."""
     changed: int
     """The number of jobs that were retried or purged. It is 0 in a dry run."""
     dependency_deleted: list[int]
@@ -383,14 +397,17 @@ class DeadLetterResult(Record):
     matched: int
     """The number of dead letters that matched."""
     need_step: list[int]
-    """The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET
-    /v1/jobs/{id}/explain names the step."""
+    """The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. A dry
+    run leaves them out of matched. GET /v1/jobs/{id}/explain names the step."""
     operation: Operation | None
     """The bulk operation that processes the jobs in the background. Present only if many jobs match. When
     it is present, the changed field is 0 and the ids field is empty."""
     owned: int | None
     """The number of jobs that the dry run of a retry left out of matched, because they can be retried only
     through their run or root job."""
+    undecided_sagas: int | None
+    """The number of matched jobs whose undecided sagas the retry would continue. Their steps with an
+    unknown outcome run again. Present only in a dry run."""
 
 
 class DeadLetters(Record):
@@ -1411,6 +1428,18 @@ class RunWarning(Record):
     """The ID of the job's step, in the run that created the job."""
 
 
+class SagaOutcome(Record):
+    running: list[str]
+    """Names the other steps whose functions or children have not finished."""
+    standing: list[str]
+    """Names the steps whose work is done and has not been undone. It includes a step that has completed
+    only some of its children."""
+    undone: list[str]
+    """Names the steps whose compensations have completed, in that order."""
+    unknown: list[str]
+    """Names the steps that have not completed, but may have done their work."""
+
+
 class SagaStep(Record):
     after: int | None
     """The number of steps that had finished when this one began."""
@@ -1422,12 +1451,15 @@ class SagaStep(Record):
     """The job type of the stored compensation. Omitted if there is none."""
     compensation_step: str | None
     """The name of the step whose child is the compensation. Omitted until it starts."""
+    completed: bool
+    """Whether the step's function, or the children that it needed, have succeeded."""
     fence: int | None
     """The fencing token of the attempt whose call of the step's function has not reported yet."""
     has_completed_child: bool
     """Whether one of the step's children has completed."""
     interrupted: bool
-    """Whether a call or a child has crashed, timed out or been cancelled while it ran."""
+    """Whether a call or a child may have done its work without succeeding: it crashed, timed out, was
+    cancelled while it ran, or failed with an error that is not permanent."""
     name: str
     """The name of the step."""
     no_effect: bool
@@ -1445,6 +1477,13 @@ class Sagas(Record):
     """Names the blocks whose errors the handler has caught. They are rolled back before it continues."""
     cancel_requested: bool
     """True while a cancellation waits for the running steps to finish."""
+    closed: list[ClosedSaga]
+    """The finished and rolled-back blocks that have left work in place, or may have. It is limited to the
+    latest 100 blocks and 1,000 steps."""
+    more_closed: int | None
+    """The number of earlier blocks that `closed` and `outcome` omit."""
+    outcome: SagaOutcome | None
+    """Lists the steps of all blocks by what has become of their work. Omitted if its lists would be empty."""
     rollback: Rollback | None
     """Present from the start of a rollback to its end. If the job has finished, the rollback has stopped."""
     rolled_back: list[RolledBackSaga]
@@ -1745,7 +1784,7 @@ class Steps(Record):
     more: int | None
     """The number of finished steps that follow those in `done`."""
     sagas: Sagas | None
-    """The state of the saga blocks that have not ended normally. Omitted if there are none."""
+    """The state of the job's saga blocks. Omitted if there are none."""
     signals: list[Signal]
     """Signals that have been received but not yet consumed by a step."""
     suspended: bool
