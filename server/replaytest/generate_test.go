@@ -33,7 +33,7 @@ func needsKill(seed uint64) bool { return seed%7 == 0 }
 
 func (g *generator) program(id string, nativeRaces, isKilled bool) *program {
 	if isKilled || g.oneIn(4) {
-		return g.sagaProgram(id, isKilled)
+		return g.siblingProgram(id, isKilled)
 	}
 	switch g.IntN(5) {
 	case 0:

@@ -2,9 +2,9 @@ package replaytest
 
 import "slices"
 
-// sagaProgram returns a program in which one branch of a gather fails while the other is certain to be in
+// siblingProgram returns a program in which one branch of a gather fails while the other is certain to be in
 // progress. At that point, the job may also be cancelled, and its agent may be killed.
-func (g *generator) sagaProgram(id string, isKilled bool) *program {
+func (g *generator) siblingProgram(id string, isKilled bool) *program {
 	failing := g.failingStep()
 	slow := g.recoveringStep()
 	failing.AfterCallOf = slow.Name
