@@ -113,10 +113,6 @@ func (f *functionStep) advance() {
 		// The function did not fail by itself. The caller handles the cancellation.
 	case errors.Is(err, ErrLeaseLost):
 		f.steps.endAttempt(err)
-	case errors.Is(err, errLateReturn):
-		// The work may also be complete, so the handler must not compensate for a failure. As after a crash,
-		// the job runs again.
-		f.steps.endAttempt(&attributedError{err, f.name})
 	case errors.Is(err, errNested):
 		// Leave the step unrecorded, so that a corrected handler can run it.
 	default:

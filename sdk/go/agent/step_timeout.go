@@ -12,19 +12,14 @@ import (
 // The timeout cancels the function's context, and the step then waits for the function to return, so that
 // neither a retry nor a compensation overlaps it. A late error that is not [Permanent] becomes a retryable
 // [Error] of the kind "timeout". A late result is a success only if the function has never called its context's
-// Done or Err method, even indirectly. Otherwise, the work may be incomplete: nothing is recorded, the attempt
-// fails whatever the handler returns, and the job is retried. To limit a child step, use [StepTimeout].
+// Done or Err method, even indirectly. Otherwise, the work may be incomplete, so the attempt also fails with the
+// kind "timeout". To limit a child step, use [StepTimeout].
 func Timeout(d time.Duration) RetryOption {
 	if d <= 0 {
 		return RetryOption{err: fmt.Errorf("the timeout is %s; pass a positive duration, or omit the option", d)}
 	}
 	return RetryOption{timeout: d}
 }
-
-// errLateReturn marks the error that replaces the result of a function that may have stopped early because of
-// its step's timeout.
-var errLateReturn = errors.New("returned after its timeout, so its work may be incomplete; " +
-	"raise the timeout, or return the context's error and handle it outside the step")
 
 // callWithTimeout makes one call of a step's function. A timeout of zero means no limit.
 func callWithTimeout[T any](ctx context.Context, step string, timeout time.Duration, fn func(context.Context) (T, error)) (T, error) {
@@ -47,7 +42,8 @@ func callWithTimeout[T any](ctx context.Context, step string, timeout time.Durat
 
 	if err == nil && signal.wasRead() && errors.Is(context.Cause(limited), exceeded) {
 		var zero T
-		return zero, &Error{Kind: "timeout", Err: fmt.Errorf("step %q %w", step, errLateReturn)}
+		const format = "step %q returned after its timeout of %s, so its work may be incomplete; raise the timeout"
+		return zero, &Error{Kind: "timeout", Message: fmt.Sprintf(format, step, timeout), Err: context.DeadlineExceeded}
 	}
 	// Use the clock, because a socket that has the same deadline can fail before the context ends.
 	if err == nil || time.Now().Before(deadline) {

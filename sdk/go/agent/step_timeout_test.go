@@ -25,9 +25,9 @@ func TestTimeoutWaitsForTheFunction(t *testing.T) {
 	t.Parallel()
 	for want, lateErr := range map[string]error{
 		`failed [ship] 1m0s timeout at "ship": step "ship" failed: step "ship" exceeded its timeout of 1s`: errors.New("interrupted"),
+		`failed [ship] 1m0s timeout at "ship": step "ship" failed: step "ship" returned after its timeout`: nil,
 
 		`failed [ship] 0s error at "ship"`: agent.Permanent(errors.New("no address")),
-		`failed [] 0s timeout at "ship"`:   nil,
 	} {
 		expectRun(t, agenttest.Job{}, want, func(ctx context.Context) error { return overrunStep(ctx, time.Second, lateErr) })
 	}
@@ -59,16 +59,6 @@ func TestTimeoutAppliesOutsideAJob(t *testing.T) {
 			if e, ok := errors.AsType[*agent.Error](err); !ok || e.Kind != "timeout" {
 				t.Errorf("a function that returned %v: got %v, want a timeout", lateErr, err)
 			}
-		}
-	})
-}
-
-func TestLateReturnIsRetryable(t *testing.T) {
-	t.Parallel()
-	handler := func(ctx context.Context) error { return overrunStep(ctx, time.Second, nil) }
-	runSteps(t, agenttest.Job{}, handler, func(t *testing.T, o agenttest.Outcome) {
-		if o.Failure == nil || o.Failure.Permanent {
-			t.Errorf("got %+v, want a failure that the cluster retries", o.Failure)
 		}
 	})
 }

@@ -49,11 +49,8 @@ func TestReturnAfterStop(t *testing.T) {
 			return step(ctx, "a", func(context.Context) error { return watches(ctx) })
 		}},
 		{"step ignores", "completed [a]", func(ctx context.Context) error { return step(ctx, "a", ignores, agent.Timeout(time.Hour)) }},
-		{"step watches its own timeout", `failed [] 0s timeout at "a": step "a" returned after its timeout`, func(ctx context.Context) error {
-			if err := step(ctx, "a", watches, agent.Timeout(time.Second)); err != nil {
-				_ = step(context.WithoutCancel(ctx), "fallback", readsOnce)
-			}
-			return nil
+		{"step watches its own timeout", `failed [a] 0s timeout at "a": step "a" failed: step "a" returned after its timeout`, func(ctx context.Context) error {
+			return step(ctx, "a", watches, agent.Timeout(time.Second), agent.MaxAttempts(1))
 		}},
 		{"step ignores its own timeout", "completed [a]", func(ctx context.Context) error {
 			return step(ctx, "a", ignores, agent.Timeout(time.Second))

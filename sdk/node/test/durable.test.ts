@@ -318,24 +318,18 @@ for (const [where, run] of [
 			assert.match(error.message, /step "ship" exceeded its timeout of 20ms/);
 		});
 
-		it("does not record a function that has read its signal and returns after its timeout", async () => {
+		it("counts a function that has read its signal and returns after its timeout as a failed attempt", async () => {
 			const effects: string[] = [];
 			const stopEarly = async ({ signal }: StepContext) => {
-				if (effects.push("ship") === 2) {
-					await once(signal, "abort");
-					return "some parcels";
-				}
-				return "all parcels";
+				effects.push("ship");
+				await once(signal, "abort");
+				return "some parcels";
 			};
-			const { result, error } = await run(saga(effects, (job) => job.step("ship", stopEarly, { timeout: 200 })));
-
-			if (run === onNode) {
-				assert.deepEqual([result, effects], ["all parcels", ["charge", "ship", "ship", "audit"]]);
-			} else {
-				// runHandler does not retry a job.
-				assert.deepEqual([error?.kind, error?.step, effects], ["timeout", "ship", ["charge", "ship"]]);
-				assert.match(error!.message, /step "ship" returned after its timeout/);
-			}
+			const options = { timeout: 20, maxAttempts: 1 };
+			const { error } = await run(saga(effects, (job) => job.step("ship", stopEarly, options)));
+			assert.deepEqual([error?.kind, error?.step], ["timeout", "ship"]);
+			assert.deepEqual(effects, ["charge", "ship", "refund", "audit"]);
+			assert.match(error!.message, /step "ship" returned after its timeout/);
 		});
 
 		it("keeps a late permanent error, and the late result of a function that ignores its signal", async () => {

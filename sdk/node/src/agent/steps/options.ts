@@ -28,9 +28,8 @@ export interface StepOptions extends Cancellable {
 	/**
 	 * Limits each attempt of the function, in milliseconds or as a string such as "30s". When it passes, the
 	 * function's `signal` is aborted, and the step waits for the function to end. An error then counts as a failed
-	 * attempt of the kind "timeout", unless it is permanent. A result counts only if the function has never read its `signal`.
-	 * Otherwise, the work may be incomplete: nothing is recorded, no `catch` block runs, and the job is retried.
-	 * The default is no limit.
+	 * attempt of the kind "timeout", unless it is permanent. So does a result if the function has read its `signal`,
+	 * because the work may be incomplete. The default is no limit.
 	 */
 	timeout?: Duration;
 }
