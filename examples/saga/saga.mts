@@ -7,7 +7,10 @@ export interface Order {
 	address?: string;
 }
 
-/** The services that an order uses. Each ignores a repeated request with the same idempotency key. */
+/**
+ * The services that an order uses. Each ignores a repeated request with the same idempotency key, and throws a permanent
+ * JobError when it declines a request. After any other error, the request may have succeeded.
+ */
 export interface Shop {
 	charge(order: Order, key: string): Promise<string>;
 	refund(payment: string, key: string): Promise<unknown>;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { JobError } from "@orrery-io/sdk";
 import { runHandler } from "@orrery-io/sdk/testing";
 
 import { fulfillWith, refund, refundWith, release, releaseWith, type Shop } from "./saga.mts";
@@ -32,13 +33,19 @@ test("retries each step with its own key", async () => {
 });
 
 test("refunds an order that cannot be shipped", async () => {
-	const { outcome, effects } = await runOrder({ ship: Infinity, refund: 1 });
+	const ship = () => Promise.reject(new JobError("the order has no address", { permanent: true }));
+	const { outcome, effects } = await runOrder({ refund: 1 }, undefined, { ship });
 	assert.deepEqual([outcome, effects], ["failed", ["charge", "reserve", "release", "refund"]]);
 });
 
 test("undoes an order that is cancelled during packing", async () => {
 	const { outcome, effects } = await runOrder({}, "5s");
 	assert.deepEqual([outcome, effects], ["cancelled", ["charge", "reserve", "release", "refund"]]);
+});
+
+test("leaves the decision to an operator if the carrier keeps failing", async () => {
+	const { error, effects } = await runOrder({ ship: Infinity });
+	assert.deepEqual([error?.kind, effects], ["saga_undecided", ["charge", "reserve"]]);
 });
 
 test("leaves the decision to an operator if the carrier never responds", async () => {

@@ -103,7 +103,7 @@ func (c *sdkCase) checkSaga(j *job.Job, spans []attemptSpan) (missed error) {
 	ledger := c.readLedger()
 	c.harness.logf("%s: job %d is %s, and its ledger is %q", c.name, j.ID, j.State, ledger)
 
-	// A cancellation during the last step undoes nothing.
+	// A cancellation during the last step undoes nothing, because that step has no compensation.
 	isShipped := ledger == shippedLedger && (j.State == job.Completed || j.State == job.Cancelled)
 	isUndone := slices.Contains(rolledBackLedgers, ledger) && j.State != job.Completed
 	if !isShipped && !isUndone {

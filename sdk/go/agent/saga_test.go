@@ -70,8 +70,13 @@ func TestSagaEndings(t *testing.T) {
 		"snoozed []":            func(context.Context) error { return agent.Snooze(time.Hour) },
 		"timed_out [charge]":    func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
 
-		`failed [] saga_undecided: nothing was rolled back, because step "ship" was interrupted`: func(ctx context.Context) error {
+		`failed [] saga_undecided: nothing was rolled back, because step "ship" may have done its work`: func(ctx context.Context) error {
 			return pay(ctx, "ship", time.Hour)
+		},
+		`failed [] saga_undecided: nothing was rolled back, because step "ship" completed, and may`: func(ctx context.Context) error {
+			_ = pay(ctx, "ship", 0)
+			<-ctx.Done()
+			return ctx.Err()
 		},
 		"failed [tip charge] error: no address": func(ctx context.Context) error {
 			_ = agent.Sleep(ctx, "packing", day) // an ignored suspension must not end the block
@@ -87,7 +92,7 @@ func TestSagaEndings(t *testing.T) {
 
 func TestSagaStepKeepsItsOwnCancellation(t *testing.T) {
 	t.Parallel()
-	const undecided = `failed [] saga_undecided: nothing was rolled back, because step "ship" was interrupted`
+	const undecided = `failed [] saga_undecided: nothing was rolled back, because step "ship" may have done its work`
 	expectSaga(t, agenttest.Job{}, undecided, afterCharge(func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()

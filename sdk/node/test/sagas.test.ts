@@ -10,6 +10,7 @@ import {
 	Agent,
 	child,
 	JobError,
+	StopError,
 	type Handler,
 	type RunningJob,
 	type SagaOptions,
@@ -35,7 +36,7 @@ interface Statement {
 	body?: Statement[];
 	ms?: number;
 	effect?: string;
-	does?: "fail" | "fail_once" | "hang";
+	does?: "fail" | "fail_once" | "lose_response" | "hang";
 	undo?: "works" | "fails" | "throws" | "delayed" | "refused";
 	always?: boolean;
 	no_effect?: boolean;
@@ -77,7 +78,8 @@ class Interpreter {
 	async #execute(s: Statement): Promise<unknown> {
 		const { job } = this;
 		if (s.step) {
-			const limits = s.does === "hang" ? { timeout: 50, maxAttempts: 1 } : {};
+			const hasOneAttempt = s.does === "hang" || s.does === "lose_response";
+			const limits = { timeout: s.does === "hang" ? 50 : undefined, maxAttempts: hasOneAttempt ? 1 : undefined };
 			return job.step(s.step, (call) => this.#perform(s, call), { ...limits, ...this.#options(s.step, s) });
 		}
 		if (s.invoke) {
@@ -111,6 +113,9 @@ class Interpreter {
 			throw s.does === "fail" ? declined() : new Error("unavailable");
 		}
 		this.effects.push(s.effect ?? s.step!);
+		if (s.does === "lose_response") {
+			throw new Error("connection reset");
+		}
 		return s.step!;
 	}
 
@@ -169,6 +174,19 @@ describe("sagas in runHandler", () => {
 			[undone, children[0]?.step, children[0]?.run?.result],
 			[["charge"], "compensate: charge", "PAYMENT 1"],
 		);
+	});
+
+	it("leaves a timeout after an irreversible step undecided, because the block may have ended", async () => {
+		const timeout = new AbortController();
+		const handler: Handler = (job) =>
+			job.saga("order", async () => {
+				await job.step("charge", () => "payment 1", { compensate: () => child("refund", null) });
+				await job.step("ship", () => {});
+				timeout.abort(new StopError("timeout"));
+				job.signal.throwIfAborted();
+			});
+		const { error, standing } = await runHandler(handler, null, { signal: timeout.signal });
+		assert.deepEqual([error?.kind, standing], ["saga_undecided", ["charge", "ship"]]);
 	});
 
 	it("rejects if a compensation has no handler", () =>
@@ -250,7 +268,7 @@ describe("sagas on a node", { concurrency: 8, timeout: 300_000 }, () => {
 				return job.step("mail", () => effects.push("mail"));
 			};
 			const { state } = await client.wait(await submit(handler));
-			assert.deepEqual([state, effects], ["cancelled", isLast ? ["charge"] : ["charge", "undo charge"]]);
+			assert.deepEqual([state, effects], ["cancelled", ["charge", "undo charge"]]);
 		});
 	}
 

@@ -43,6 +43,8 @@ def options(job: AnyJob, name: str, s: Statement) -> Step:
         return child(job, [undo], delay=86400, unique=True) if s["undo"] == "delayed" else child(job, [undo])
 
     limits: dict[str, Any] = {"timeout": 0.05, "max_attempts": 1} if s.get("does") == "hang" else {}
+    if s.get("does") == "lose_response":
+        limits["max_attempts"] = 1
     flags = {flag: s.get(flag, False) for flag in ("always", "no_effect")}
     return Step(name, compensate=compensate if "undo" in s else None, **flags, **limits)
 
@@ -59,6 +61,8 @@ def perform(job: AnyJob, s: Statement) -> str:
         case "crash" if not fixed.exists():
             os._exit(1)
     record(job, s.get("effect") or s["step"])
+    if s.get("does") == "lose_response":
+        raise ConnectionResetError
     while s.get("does") == "wait_for_fix" and not fixed.exists():
         time.sleep(0.02)
     return str(s["step"])

@@ -76,23 +76,14 @@ def test_retried_job_continues_its_block(order: Order) -> None:
 
 
 @pytest.mark.parametrize("type", HANDLERS)
-@pytest.mark.parametrize(
-    "rest, expected",
-    [
-        ([{"step": "ship"}], ["charge", "reserve", "undo reserve", "undo charge"]),
-        ([], ["charge", "reserve"]),
-    ],
-    ids=["earlier step", "last step"],
-)
-def test_cancellation_lets_the_running_step_finish(
-    order: Order, type: str, rest: list[Statement], expected: list[str]
-) -> None:
+@pytest.mark.parametrize("rest", [[{"step": "ship"}], []], ids=["earlier step", "last step"])
+def test_cancellation_lets_the_running_step_finish(order: Order, type: str, rest: list[Statement]) -> None:
     reserve = {"step": "reserve", "undo": "works", "does": "wait_for_fix"}
     order.submit([*saga(CHARGE, reserve, *rest), {"step": "mail"}], type)
     until(lambda: "reserve" in order.effects())
     order.client.cancel(order.id)
     order.fix()
-    assert order.wait() == ("cancelled", None, expected)
+    assert order.wait() == ("cancelled", None, ["charge", "reserve", "undo reserve", "undo charge"])
 
 
 @pytest.mark.parametrize("decision, last_effect", [("retry", "ship"), ("rollback", "undo charge")])

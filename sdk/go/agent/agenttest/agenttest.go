@@ -126,6 +126,9 @@ type Outcome struct {
 	Steps []string
 	// Undone lists the steps whose compensations have completed, in the order in which they ran.
 	Undone []string
+	// Standing lists the steps of sagas whose work is done and was not undone. Unknown lists those that did not
+	// complete, but may have done their work. A map can be in both.
+	Standing, Unknown []string
 	// Replays is how many times the handler was called again after its first call.
 	Replays int
 	// Elapsed is the virtual time that the job spent in sleeps, waits and backoffs.

@@ -152,6 +152,7 @@ func (c *cluster) reportChild(child *simJob) {
 	s := child.parent
 	outcome := child.outcome()
 	s.finishedChildren++
+	s.mayHaveWorked = s.mayHaveWorked || child.hasUnknownEffect()
 	if outcome.Error != nil && s.firstFailure == nil {
 		s.firstFailure = &outcome
 	}

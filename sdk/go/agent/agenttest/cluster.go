@@ -50,7 +50,9 @@ type simJob struct {
 
 	history []wire.CompletedStep
 	steps   map[string]*step
-	sagas   sagaLedger
+	// begun holds the same steps in order, and keeps them after the job has finished.
+	begun []*step
+	sagas sagaLedger
 	// endedByRollback is set if the job got its result after a complete rollback.
 	endedByRollback bool
 	// awaited names the steps that the job was last suspended for.
@@ -112,6 +114,9 @@ func (c *cluster) handleResult(result *wire.Result) {
 		return
 	}
 	c.stopRunning(j)
+	if result.Outcome == "suspended" || result.Outcome == "replay" {
+		j.sagas.noteProgress()
+	}
 
 	if failure := j.incompleteCleanup(result); failure != nil {
 		c.end(j, &wire.Result{Outcome: "failed", Error: failure})
@@ -121,7 +126,9 @@ func (c *cluster) handleResult(result *wire.Result) {
 	postpones := result.ParsedOutcome().Postpones()
 	isCancelledWithoutCleanup := j.cancelReason != "" && !j.dispatch.CancelRequested
 	hasCleanedUp := j.hasReceivedCancellation() && (result.Outcome == "completed" || result.Outcome == "replay")
-	endsAsCancelled := (isCancelledWithoutCleanup && postpones) || j.isCausedByCancellation(result.Error) || hasCleanedUp
+	hasSucceeded := result.Outcome == "completed" || result.Outcome == "replay" && j.continuation != nil
+	wasOvertaken := len(j.sagas.overtaken) > 0 && hasSucceeded
+	endsAsCancelled := (isCancelledWithoutCleanup && postpones) || j.isCausedByCancellation(result.Error) || hasCleanedUp || wasOvertaken
 	switch {
 	case j.isCancelledInSaga() && result.Outcome != "completed":
 		c.end(j, failedResult("cancelled", "cancelled", j.cancelReason))
@@ -234,6 +241,7 @@ func (c *cluster) continueAsNew(j *simJob) {
 	j.dispatch.Checkpoint = nil
 	j.dispatch.Epoch++
 	j.dispatch.SuspendedAfter = 0
+	j.begun = nil
 	j.sagas = sagaLedger{}
 	j.continuation = nil
 	c.replay(j)

@@ -465,6 +465,8 @@ func (n *fakeNode) outcome() Outcome {
 	outcome.Steps = root.endedSteps
 	outcome.Children = root.children
 	outcome.Undone = root.undone
+	outcome.Standing = root.sagaSteps((*step).stands)
+	outcome.Unknown = root.sagaSteps((*step).isUnknown)
 	outcome.Replays = root.replays
 	outcome.Elapsed = n.cluster.now
 	if root.result != nil {

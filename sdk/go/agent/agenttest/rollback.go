@@ -15,7 +15,7 @@ type rollback struct {
 	// result is the job's result afterward, or nil if its handler is replayed.
 	result *wire.Result
 	// remaining holds the steps that are not undone yet, in the order in which they began.
-	remaining []*sagaStep
+	remaining []*step
 	// compensation is the child step that undoes the last of them. It is nil until the first one starts.
 	compensation *step
 }
@@ -37,9 +37,9 @@ func (c *cluster) beginRollback(j *simJob, result *wire.Result) {
 
 	r := &rollback{job: j, result: result}
 	for _, s := range j.sagas.steps {
-		if result != nil || slices.Contains(j.sagas.abandoned, s.Name) {
+		if result != nil || slices.Contains(j.sagas.abandoned, s.saga.Name) {
 			r.remaining = append(r.remaining, s)
-			c.closeStep(j.step(s.Step))
+			c.closeStep(s)
 		}
 	}
 	c.rollbacks = append(c.rollbacks, r)
@@ -63,8 +63,8 @@ func (r *rollback) isWaiting() bool {
 	if r.compensation != nil {
 		return r.compensation.outcome == nil
 	}
-	return slices.ContainsFunc(r.remaining, func(s *sagaStep) bool {
-		return slices.ContainsFunc(r.job.step(s.Step).children, func(child *simJob) bool { return child.result == nil })
+	return slices.ContainsFunc(r.remaining, func(s *step) bool {
+		return slices.ContainsFunc(s.children, func(child *simJob) bool { return child.result == nil })
 	})
 }
 
@@ -72,7 +72,7 @@ func (c *cluster) advanceRollback(r *rollback) {
 	j := r.job
 	failure := r.review()
 	for len(r.remaining) > 0 && failure == nil && j.result == nil {
-		if last := r.remaining[len(r.remaining)-1]; last.Job != nil {
+		if last := r.remaining[len(r.remaining)-1]; last.saga.Job != nil {
 			c.startCompensation(r, last)
 			return
 		}
@@ -106,11 +106,12 @@ func (r *rollback) review() *wire.Result {
 		return nil
 	}
 
-	name := r.remaining[len(r.remaining)-1].Step
+	last := r.remaining[len(r.remaining)-1]
 	if failure := r.compensation.outcome.Error; failure != nil && failure.Kind != job.ResultDiscardedCode {
-		return r.failure(job.CompensationFailedKind, fmt.Sprintf("the compensation of step %q failed: %s", name, failure.Message))
+		return r.failure(job.CompensationFailedKind, fmt.Sprintf("the compensation of step %q failed: %s", last.name, failure.Message))
 	}
-	r.job.undone = append(r.job.undone, name)
+	last.saga.isUndone = true
+	r.job.undone = append(r.job.undone, last.name)
 	r.dropLast()
 	return nil
 }
@@ -118,7 +119,7 @@ func (r *rollback) review() *wire.Result {
 func (r *rollback) dropLast() {
 	last := r.remaining[len(r.remaining)-1]
 	r.remaining = r.remaining[:len(r.remaining)-1]
-	r.job.sagas.steps = slices.DeleteFunc(r.job.sagas.steps, func(s *sagaStep) bool { return s == last })
+	r.job.sagas.steps = slices.DeleteFunc(r.job.sagas.steps, func(s *step) bool { return s == last })
 }
 
 func (r *rollback) failure(kind, message string) *wire.Result {
@@ -135,51 +136,37 @@ func (r *rollback) doubt() string {
 	}
 
 	for _, s := range r.remaining {
-		if s.Always || s.NoEffect || s.hasReturned() {
-			continue
-		}
-		recorded := r.job.step(s.Step)
-		isDone := recorded.outcome != nil && recorded.outcome.Error == nil
-		wasInterrupted := s.isCalling || s.wasInterrupted || slices.ContainsFunc(recorded.children, (*simJob).wasCancelledMidway)
-		hasUnknownChild := false
-		for _, child := range recorded.children {
-			isDone = isDone || child.result.Outcome == "completed"
-			hasUnknownChild = hasUnknownChild || len(child.sagas.steps) > 0 || (child.result.Outcome == "timed_out" && child.undone == nil)
-		}
-
 		switch {
-		case isDone && s.Expected:
-			return fmt.Sprintf("step %q has done work for which no compensation is stored", s.Step)
-		case hasUnknownChild || (!isDone && wasInterrupted):
-			return fmt.Sprintf("step %q was interrupted, and may have done its work", s.Step)
+		case s.saga.Job != nil, s.saga.NoEffect:
+		case s.stands() && s.saga.Expected:
+			return fmt.Sprintf("step %q has done work for which no compensation is stored", s.name)
+		case s.stands() && (s.saga.mayBeLast || s.outcome == nil):
+			return fmt.Sprintf("step %q completed, and may have been the last step of its saga", s.name)
+		case s.isUnknown():
+			const remedies = "mark an error that leaves no work behind with agent.Permanent, or give the step agent.Always or agent.NoEffect"
+			return fmt.Sprintf("step %q may have done its work; %s", s.name, remedies)
 		}
 	}
 	return ""
 }
 
-// wasCancelledMidway reports whether the finished job was cancelled outside a saga, after a step or the start of a child.
-func (j *simJob) wasCancelledMidway() bool {
-	return j.result.Outcome == "cancelled" && !j.endedByRollback && len(j.endedSteps)+len(j.children) > 0
-}
-
-// mayRollBackAfter reports whether the job was cancelled, has timed out, or has ended after an error left its block.
+// mayRollBackAfter reports whether the job was cancelled, has timed out, or has ended after an error left
+// its block or a cancellation overtook it.
 func (j *simJob) mayRollBackAfter(result *wire.Result) bool {
 	switch failure := result.Error; {
 	case result.Outcome == "cancelled", result.Outcome == "timed_out":
 		return true
-	case failure != nil && failure.Kind == "timeout" && !failure.Permanent: // a step has returned after its timeout
-		return true
 	case failure != nil && failure.Kind == job.DivergedKind:
 		return false
 	}
-	return j.sagas.wasLeft
+	return j.sagas.wasLeft || len(j.sagas.overtaken) > 0
 }
 
-func (c *cluster) startCompensation(r *rollback, undone *sagaStep) {
+func (c *cluster) startCompensation(r *rollback, undone *step) {
 	var spec childSpec
-	_ = json.Unmarshal(undone.Job, &spec) // the agent has encoded it
+	_ = json.Unmarshal(undone.saga.Job, &spec) // the agent has encoded it
 
-	s := r.job.step("compensate: " + undone.Step)
+	s := r.job.step("compensate: " + undone.name)
 	s.kind = job.StepCompensation
 	s.count = 1
 	r.compensation = s

@@ -34,6 +34,10 @@ type step struct {
 	children                []*simJob
 	firstFailure            *wire.CompletedStep
 
+	saga sagaRole
+	// mayHaveWorked is set if a call or a child may have done its work without succeeding.
+	mayHaveWorked bool
+
 	// isClosed is set when the step has an outcome or was discarded.
 	isClosed bool
 	outcome  *wire.CompletedStep
@@ -51,6 +55,7 @@ var waitKinds = []job.StepKind{job.StepSleep, job.StepSignal, job.StepRace}
 func (j *simJob) step(name string) *step {
 	if j.steps[name] == nil {
 		j.steps[name] = &step{owner: j, name: name}
+		j.begun = append(j.begun, j.steps[name])
 	}
 	return j.steps[name]
 }
@@ -73,11 +78,9 @@ func (c *cluster) handleStep(msg *wire.Step) {
 	case msg.Poll != nil:
 		c.poll(j, msg.Poll)
 		ack.Page = j.historyPage(msg.Poll.Seen)
-	case msg.Saga != nil && msg.Saga.Action == wire.SagaBegin && j.isCancelledInSaga():
-		ack.Replay = true
 	case msg.Saga != nil:
-		j.sagas.handle(msg.Saga)
-	case msg.Continue != nil && len(j.sagas.steps) > 0:
+		ack.Replay = !j.handleSaga(msg.Saga)
+	case msg.Continue != nil && len(j.sagas.steps) > 0 && len(j.sagas.overtaken) == 0:
 		ack.RejectionReason = "the job has an unfinished saga"
 	case msg.Continue != nil:
 		j.continuation = msg.Continue
@@ -131,7 +134,7 @@ func (c *cluster) updateStep(s *step, msg *wire.Step, ack *wire.StepAck) {
 		c.beginStep(s, msg)
 	}
 	s.requestedAt = time.Now()
-	s.owner.sagas.noteReport(s.name, msg.Error)
+	s.noteReport(msg)
 
 	var err error
 	switch {
@@ -165,6 +168,7 @@ func (c *cluster) beginStep(s *step, msg *wire.Step) {
 		s.kind = job.StepWait{Signal: msg.Wait.Signal}.Kind()
 		s.signal = msg.Wait.Signal
 		s.waits = []wire.StepWait{*msg.Wait}
+		s.owner.sagas.noteProgress()
 	case msg.Children != nil:
 		s.kind = msg.Children.Kind
 		s.count = msg.Children.Count
@@ -238,6 +242,7 @@ func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
 	outcome.Count = s.count
 
 	s.outcome = &outcome
+	s.saga.mayBeLast = outcome.Error == nil
 	j.history = append(j.history, outcome)
 	j.endedSteps = append(j.endedSteps, s.name)
 	c.closeStep(s)
@@ -250,6 +255,8 @@ func (c *cluster) closeStep(s *step) {
 	}
 	s.isClosed = true
 	for _, child := range s.children {
+		// The job may end before the child does. Only a rollback waits for it, and learns its outcome.
+		s.mayHaveWorked = s.mayHaveWorked || child.result == nil && s.saga.Name == ""
 		if r := s.owner.result; r != nil && r.ParsedOutcome().Postpones() {
 			c.finish(child, r) // the test is over, but a node would leave the child running
 		} else {

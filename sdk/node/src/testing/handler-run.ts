@@ -87,6 +87,10 @@ export interface HandlerRun<Result = unknown> {
 	children: RecordedChild[];
 	/** The steps whose compensations have completed, in the order in which they ran. */
 	undone: string[];
+	/** The steps of sagas whose work is done and was not undone, including a map with a completed child. */
+	standing: string[];
+	/** The steps of sagas that did not complete, but may have done their work. */
+	unknown: string[];
 	/** The sleeps that have ended, with their durations in milliseconds. */
 	sleeps: { name: string; duration: number }[];
 	/** The payloads with which the job has continued as new. */

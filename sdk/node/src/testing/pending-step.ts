@@ -6,10 +6,8 @@ import { earliest, type Simulation } from "./simulation.js";
 export interface ChildJob {
 	readonly run: HandlerRun;
 	readonly hasEnded: boolean;
-	/** Whether it has a saga that is neither finished nor rolled back. */
-	readonly owesWork: boolean;
-	/** Whether it was cancelled outside a saga, after a step or the start of a child. */
-	readonly wasCancelledMidway: boolean;
+	/** Whether it has ended, and may have done work that it has neither completed nor undone. */
+	readonly hasUnknownEffect: boolean;
 	cancel(): void;
 }
 

@@ -1,6 +1,6 @@
 import type { Failure, Outcome } from "../agent/outcomes.js";
 import type { ChildJob } from "./pending-step.js";
-import type { SagaStep } from "./saga-ledger.js";
+import type { StepEffect } from "./step-effect.js";
 import type { StepStore } from "./step-store.js";
 
 /**
@@ -22,13 +22,15 @@ export function* rollBack(
 		return { kind: "saga_undecided", message: `nothing was rolled back, because ${doubt}${cause}`, permanent: true };
 	}
 
-	for (const { name, job } of steps.filter((step) => step.job).toReversed()) {
-		const compensation = store.startCompensation(name, job);
+	for (const step of steps.filter(({ saga }) => saga!.job).toReversed()) {
+		const { name } = step;
+		const compensation = store.startCompensation(name, step.saga!.job);
 		yield compensation;
 		if (compensation.run.outcome !== "completed") {
 			const message = `the compensation of step "${name}" failed: ${compensation.run.error?.message}${cause}`;
 			return { kind: "compensation_failed", message, permanent: true };
 		}
+		step.isUndone = true;
 		undone.push(name);
 	}
 
@@ -37,25 +39,25 @@ export function* rollBack(
 }
 
 function doubtAboutJob({ sagas }: StepStore, outcome: Outcome | undefined): string | undefined {
-	const error = outcome?.error;
-	const isLateStep = error?.kind === "timeout" && !error.permanent;
-	const needsLeave = outcome?.outcome === "completed" || (outcome?.outcome === "failed" && !isLateStep);
-	const hasLeft = sagas.wasLeft && error?.kind !== "diverged";
+	const needsLeave = outcome?.outcome === "completed" || outcome?.outcome === "failed";
+	const hasLeft = (sagas.wasLeft || sagas.overtaken.size > 0) && outcome?.error?.kind !== "diverged";
 	return needsLeave && !hasLeft ? "the handler ended without leaving its saga" : undefined;
 }
 
-function doubtAboutStep(store: StepStore, step: SagaStep): string | undefined {
-	if (step.always || step.no_effect || step.hasReturned) {
+function doubtAboutStep(
+	store: StepStore,
+	{ name, saga, stands, mayBeLast, isUnknown }: StepEffect,
+): string | undefined {
+	if (saga!.job) {
 		return undefined;
 	}
-
-	const children = store.childrenOf(step.name);
-	const isDone = store.hasSucceeded(step.name) || children.some(({ run }) => run.outcome === "completed");
-	if (isDone && step.expected) {
-		return `step "${step.name}" has done work for which no compensation is stored`;
+	if (stands && saga!.expected) {
+		return `step "${name}" has done work for which no compensation is stored`;
+	}
+	if (stands && (mayBeLast || !store.hasOutcome(name))) {
+		return `step "${name}" completed, and may have been the last step of its saga`;
 	}
 
-	const wasInterrupted = step.isCalling || step.wasInterrupted || children.some((child) => child.wasCancelledMidway);
-	const isUnknown = children.some(({ owesWork }) => owesWork) || (!isDone && wasInterrupted);
-	return isUnknown ? `step "${step.name}" was interrupted, and may have done its work` : undefined;
+	const remedies = "throw a permanent JobError if no work was done, or give the step the option always or noEffect";
+	return isUnknown ? `step "${name}" may have done its work; ${remedies}` : undefined;
 }

@@ -1,78 +1,111 @@
-import type { Failure } from "../agent/outcomes.js";
 import type { Dispatch, StepSaga } from "../agent/protocol.js";
+import { StepEffect } from "./step-effect.js";
 
-/** A function or child step that has begun in a saga block. */
-export interface SagaStep extends Pick<StepSaga, "expected" | "always" | "no_effect" | "job"> {
-	name: string;
-	saga: string;
-	/** Whether the compensation was built from the step's result. */
-	hasReturned?: boolean;
-	/** Whether the function has been called, and has not reported yet. */
-	isCalling?: boolean;
-	wasInterrupted?: boolean;
-}
-
-/** The cluster's record of a job's unfinished saga blocks. */
+/** The cluster's record of a job's saga blocks, and of the effects of all its steps. */
 export class SagaLedger {
-	/** In the order in which they began. */
-	readonly steps = new Map<string, SagaStep>();
+	/** The steps of the unfinished blocks, in the order in which they began. */
+	readonly steps = new Set<StepEffect>();
 	/** Whether an error has left a block in the latest attempt. */
 	wasLeft = false;
 	/** The blocks to roll back before the next attempt. */
 	readonly abandoned = new Set<string>();
+	/** The blocks that have ended after a cancellation, and are rolled back when the job ends. */
+	readonly overtaken = new Set<string>();
 	readonly #rolledBack: string[] = [];
+	readonly #effects = new Map<string, StepEffect>();
+
+	/** Whether a step has an unknown outcome, a block is unfinished, or one has finished and stands. */
+	get isUnsettled(): boolean {
+		return this.steps.size > 0 || this.#all.some((step) => step.isUnknown || (step.isFinal && step.stands));
+	}
+
+	get #all(): StepEffect[] {
+		return [...this.#effects.values()];
+	}
+
+	/** Returns the record of a step, inside or outside a block. */
+	effect(name: string): StepEffect {
+		if (!this.#effects.has(name)) {
+			this.#effects.set(name, new StepEffect(name));
+		}
+		return this.#effects.get(name)!;
+	}
+
+	/** Names the steps of all blocks whose work remains, or may remain. */
+	remains(): { standing: string[]; unknown: string[] } {
+		const steps = this.#all.filter(({ saga }) => saga);
+		return {
+			standing: steps.filter(({ stands }) => stands).map(({ name }) => name),
+			unknown: steps.filter(({ isUnknown }) => isUnknown).map(({ name }) => name),
+		};
+	}
 
 	/** Returns the fields of the next attempt's dispatch. */
 	dispatch(): Partial<Dispatch> {
 		this.wasLeft = false;
-		const uncompensated = [...this.steps.values()].filter((step) => step.expected && !step.hasReturned);
+		const steps = [...this.steps];
 		return {
-			saga_steps: [...this.steps.keys()],
-			uncompensated: uncompensated.map(({ name }) => name),
+			saga_steps: steps.map(({ name }) => name),
+			uncompensated: steps.filter((step) => step.saga?.expected && !step.hasReturned).map(({ name }) => name),
 			rolled_back: this.#rolledBack,
 		};
 	}
 
-	handle({ action, name: saga, step: name = "", attempt, job, ...flags }: StepSaga): void {
-		switch (action) {
+	/** `isCancelling` is true from the job's cancellation until the handler receives it. */
+	handle(request: StepSaga, isCancelling: boolean): void {
+		if (request.action !== "compensate") {
+			this.noteProgress();
+		}
+
+		switch (request.action) {
 			case "begin":
 			case "compensate": {
-				const earlier = this.steps.get(name);
-				const progress = { hasReturned: action === "compensate", isCalling: attempt !== undefined };
-				this.steps.set(name, { ...earlier, ...flags, ...progress, name, saga, job: job ?? earlier?.job });
+				const step = this.effect(request.step!);
+				step.join(request);
+				this.steps.add(step);
 				break;
 			}
 			case "finish":
-				this.#remove([...this.steps.values()].filter((step) => step.saga === saga));
+				this.#finish(request.name, isCancelling);
 				break;
 			case "leave":
 				this.wasLeft = true;
 				break;
 			case "abandon":
-				this.abandoned.add(saga);
+				this.abandoned.add(request.name);
 		}
 	}
 
-	noteReport(name: string, error: Failure | undefined): void {
-		const step = this.steps.get(name);
-		if (step?.isCalling) {
-			step.wasInterrupted ||= error?.kind === "timeout" || error?.kind === "step_cancelled";
-			step.isCalling = false;
+	/** Records that the handler has continued after the outcomes that it has received. */
+	noteProgress(): void {
+		for (const step of this.steps) {
+			step.mayBeLast = false;
 		}
 	}
 
 	/** Returns the steps that a rollback includes. */
-	covered(jobHasEnded: boolean): SagaStep[] {
-		return [...this.steps.values()].filter(({ saga }) => jobHasEnded || this.abandoned.has(saga));
+	covered(jobHasEnded: boolean): StepEffect[] {
+		return [...this.steps].filter(({ saga }) => jobHasEnded || this.abandoned.has(saga!.name));
 	}
 
-	finishRollback(steps: readonly SagaStep[]): void {
-		this.#remove(steps);
+	finishRollback(steps: readonly StepEffect[]): void {
+		steps.forEach((step) => this.steps.delete(step));
 		this.#rolledBack.push(...this.abandoned);
 		this.abandoned.clear();
 	}
 
-	#remove(steps: readonly SagaStep[]): void {
-		steps.forEach(({ name }) => this.steps.delete(name));
+	/** Ends a block, unless a cancellation came first and a rollback can reverse all its work. */
+	#finish(name: string, isCancelling: boolean): void {
+		const steps = [...this.steps].filter(({ saga }) => saga!.name === name);
+		const isReversible = steps.length > 0 && steps.every((step) => !step.stands || step.saga!.job);
+		if (this.overtaken.has(name) || (isCancelling && isReversible)) {
+			this.overtaken.add(name);
+			return;
+		}
+
+		for (const step of steps) {
+			step.isFinal = true;
+			this.steps.delete(step);
+		}
 	}
 }

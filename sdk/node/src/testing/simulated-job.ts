@@ -11,6 +11,7 @@ import {
 	type StepAck,
 	type StepOutcome,
 	type StepPoll,
+	type StepSaga,
 } from "../agent/protocol.js";
 import { numbered } from "../agent/resources.js";
 import { parseData } from "../json.js";
@@ -21,6 +22,7 @@ import type { ChildJob } from "./pending-step.js";
 import { copy, decodeValue, encodeValue, Recorder, renameErrors, renameFields } from "./recorder.js";
 import { rollBack } from "./rollback.js";
 import type { Process, Simulation } from "./simulation.js";
+import { isConclusive } from "./step-effect.js";
 import { StepStore, type StoreOwner } from "./step-store.js";
 
 /** Grace periods pass in real time, so they are short. */
@@ -41,6 +43,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		steps: [],
 		children: [],
 		undone: [],
+		standing: [],
+		unknown: [],
 		sleeps: [],
 		continuations: [],
 		replays: 0,
@@ -105,13 +109,26 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		return this.#finished && !["snoozed", "suspended", "continued"].includes(this.run.outcome);
 	}
 
-	get owesWork(): boolean {
-		return this.#store.sagas.steps.size > 0;
+	get hasUnknownEffect(): boolean {
+		const { outcome, error } = this.run;
+		if (outcome === "completed" || this.#store.sagas.isUnsettled) {
+			return outcome !== "completed";
+		}
+		if (this.#endedByRollback) {
+			return false;
+		}
+		if (outcome === "cancelled") {
+			return this.#store.history.length + this.run.children.length > 0 || this.run.checkpoint !== undefined;
+		}
+
+		// The SDK reports an uncaught step error as permanent, and that step has been judged above.
+		const isStepError = error?.permanent && this.#store.history.some((step) => step.name === error.step && step.error);
+		return outcome !== "failed" || !(isStepError || isConclusive(error!));
 	}
 
-	get wasCancelledMidway(): boolean {
-		const hasBegunWork = this.#store.history.length + this.run.children.length > 0;
-		return this.run.outcome === "cancelled" && !this.#endedByRollback && hasBegunWork;
+	/** Whether it has a saga that is neither finished nor rolled back. */
+	get #owesWork(): boolean {
+		return this.#store.sagas.steps.size > 0;
 	}
 
 	/** The timeout starts again when the cancellation is delivered. */
@@ -159,10 +176,18 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#shielded = outcome?.shielded ?? false;
 		this.#wokenByCancellation = false;
 
+		const { sagas } = this.#store;
+		if (outcome?.outcome === "suspended" || outcome?.outcome === "replay") {
+			sagas.noteProgress();
+		}
+		Object.assign(this.run, sagas.remains());
+
 		const cancellationDelivered = this.#store.cancelledAt !== undefined;
-		if (this.#cancelledInSaga && outcome?.outcome !== "completed") {
+		const hasSucceeded = outcome?.outcome === "completed" || this.#continuation !== undefined;
+		const wasOvertaken = sagas.overtaken.size > 0 && hasSucceeded && !cancellationDelivered;
+		if (wasOvertaken || (this.#cancelledInSaga && outcome?.outcome !== "completed")) {
 			this.#end(stoppedOutcome("cancelled"));
-		} else if (this.#store.sagas.abandoned.size > 0) {
+		} else if (sagas.abandoned.size > 0) {
 			this.#beginRollback(undefined);
 		} else if (this.#continuation && !cancellationDelivered) {
 			this.#continueAsNew(this.#continuation);
@@ -174,7 +199,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	}
 
 	cancel(): void {
-		if (this.#cleanupTimeout === undefined && (this.owesWork || this.#cancelledInSaga)) {
+		if (this.#cleanupTimeout === undefined && (this.#owesWork || this.#cancelledInSaga)) {
 			// The handler may still be able to finish its block.
 			this.#cancelledInSaga = true;
 			this.#wokenByCancellation = true;
@@ -300,16 +325,13 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			return this.#store.handle(step);
 		}
 
-		if (step.saga?.action === "begin" && this.#cancelledInSaga) {
-			return { replay: true };
+		if (step.saga) {
+			return this.#handleSaga(step.saga);
 		}
-		if (step.continue && this.owesWork) {
+		if (step.continue && this.#owesWork && this.#store.sagas.overtaken.size === 0) {
 			return { reason: "the job has an unfinished saga" };
 		}
 
-		if (step.saga) {
-			this.#store.sagas.handle(step.saga);
-		}
 		if (step.poll) {
 			this.#poll(step.poll);
 		}
@@ -318,6 +340,17 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 		const offset = step.poll?.seen ?? step.read?.offset;
 		return offset === undefined ? {} : { page: { offset, outcomes: this.#store.history.slice(offset) } };
+	}
+
+	#handleSaga(request: StepSaga): StepAck {
+		if (request.action === "begin" && this.#cancelledInSaga) {
+			return { replay: true };
+		}
+
+		const { sagas, cancelledAt } = this.#store;
+		sagas.handle(request, this.isCleaningUp && cancelledAt === undefined);
+		// A handler that cleans up continues, so that it receives the cancellation at its next step.
+		return { replay: request.action === "finish" && sagas.overtaken.has(request.name) && this.#cancelledInSaga };
 	}
 
 	/**
@@ -385,7 +418,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	/** Gives the job its outcome, once its unfinished sagas are rolled back. */
 	#end(outcome: Outcome | undefined): void {
-		if (this.owesWork && outcome && outcome.outcome !== "snoozed") {
+		if (this.#owesWork && outcome && outcome.outcome !== "snoozed") {
 			this.#beginRollback(outcome);
 		} else {
 			this.#finish(outcome);
@@ -415,6 +448,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	/** Ends the simulation of this job. */
 	#leave(): void {
+		Object.assign(this.run, this.#store.sagas.remains());
 		this.#finished = true;
 		this.simulation.remove(this);
 	}

@@ -100,7 +100,9 @@ export class StepStore {
 		if (children) {
 			return this.#addChildren(step, children);
 		}
-		this.sagas.noteReport(name, error);
+		if (!this.#pending.has(name)) {
+			this.sagas.effect(name).noteReport(step);
+		}
 		if (error?.kind === "step_cancelled") {
 			return { outcome: this.#record({ name, error }) };
 		}
@@ -170,8 +172,8 @@ export class StepStore {
 		});
 	}
 
-	hasSucceeded(name: string): boolean {
-		return this.#recorded.has(name) && !this.#recorded.get(name)!.error;
+	hasOutcome(name: string): boolean {
+		return this.#recorded.has(name);
 	}
 
 	childrenOf(name: string): ChildJob[] {
@@ -181,7 +183,7 @@ export class StepStore {
 	/** Discards a pending step, and cancels its children. */
 	stopWaiting(name: string): void {
 		this.#pending.delete(name);
-		this.childrenOf(name).forEach((child) => child.cancel());
+		this.#cancelChildren(name);
 	}
 
 	/** Starts the job that undoes a step. */
@@ -201,9 +203,26 @@ export class StepStore {
 
 	/** Cancels the unfinished children. */
 	close(): void {
-		const children = [...this.#pending.values()].flatMap((step) => step.children);
+		const names = [...this.#pending.keys()];
 		this.#pending.clear();
-		children.forEach((child) => child.cancel());
+		names.forEach((name) => this.#cancelChildren(name));
+	}
+
+	#cancelChildren(name: string): void {
+		const effect = this.sagas.effect(name);
+		for (const child of this.childrenOf(name)) {
+			// The job may end before the child does. Only a rollback waits for it, and learns its outcome.
+			effect.mayHaveWorked ||= !child.hasEnded && !effect.saga;
+			child.cancel();
+		}
+	}
+
+	#finishChild(step: PendingStep, index: number, outcome: StepOutcome): void {
+		const child = step.children[index]!;
+		const effect = this.sagas.effect(step.identity.name);
+		effect.hasCompletedChild ||= child.run.outcome === "completed";
+		effect.mayHaveWorked ||= child.hasUnknownEffect;
+		this.#endIfPending(step.finishChild({ ...outcome, index }));
 	}
 
 	/** The acknowledgment has no deadline, so that even a short sleep suspends the job. */
@@ -211,6 +230,7 @@ export class StepStore {
 		if (!this.#pending.has(name)) {
 			const identity: RecordedStep = { name, kind: wait.signal ? "wait" : "sleep", signal: wait.signal };
 			this.#pending.set(name, new PendingStep(this.simulation, identity, [wait]));
+			this.sagas.noteProgress();
 		}
 		return { pending: true };
 	}
@@ -246,9 +266,7 @@ export class StepStore {
 			}
 
 			const index = step.children.length;
-			const job = this.owner.startChild(child, (outcome) =>
-				this.#endIfPending(step.finishChild({ ...outcome, index })),
-			);
+			const job = this.owner.startChild(child, (outcome) => this.#finishChild(step, index, outcome));
 			if (!job) {
 				return {
 					reason: `${child.type ?? child.workflow} has no handler; add one to the children option of runHandler`,
@@ -295,7 +313,12 @@ export class StepStore {
 		this.#pending.delete(name);
 		this.#retries.delete(name);
 
-		pending?.children.forEach((child) => child.cancel());
+		const effect = this.sagas.effect(name);
+		effect.hasCompleted ||= !outcome.error && (outcome.kind === "step" || effect.hasCompletedChild);
+		effect.mayBeLast = !outcome.error;
+		if (pending) {
+			this.#cancelChildren(name);
+		}
 		if (pending?.identity.kind === "sleep" && !outcome.error) {
 			this.owner.run.sleeps.push({ name, duration: pending.waits[0]!.timeout_ms! });
 		}

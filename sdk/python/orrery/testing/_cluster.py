@@ -185,12 +185,9 @@ class SimulatedJob:
             case {"cleanup_ms": timeout}:
                 self.cleanup_ms = timeout
                 return {}
-            case {"saga": {"action": "begin"}} if self.cancel_requested and not self.cleanup_ms:
-                return {"replay": True}
             case {"saga": request}:
-                self.sagas.handle(request)
-                return {}
-            case {"continue": _} if self.sagas.steps:
+                return self._handle_saga(request)
+            case {"continue": _} if self.sagas.steps and not self.sagas.overtaken:
                 return {"reason": "the job has an unfinished saga"}
             case {"continue": payload}:
                 self.continuation = payload
@@ -202,13 +199,22 @@ class SimulatedJob:
             case {"children": children}:
                 return self._create_children(name, children, message["digest"])
             case {"error": error} if error["kind"] == STEP_CANCELLED:
-                self.sagas.note_report(name, error)
+                if name not in self.pending:
+                    self.sagas.effect(name).note_report(message)
                 return self._record(name, {"error": error})
         return self._report(name, message)
 
+    def _handle_saga(self, request: Message) -> Message:
+        # A handler that cleans up continues, so that it receives the cancellation at its next step.
+        must_stop = self.cancel_requested and not self.cleanup_ms
+        if must_stop and request["action"] == "begin":
+            return {"replay": True}
+        self.sagas.handle(request, is_cancelling=self.cancel_requested and not self.cancellation)
+        return {"replay": must_stop and request["action"] == "finish" and request["name"] in self.sagas.overtaken}
+
     def _report(self, name: str, message: Message) -> Message:
         self.step_attempts[name] = message["attempt"]
-        self.sagas.note_report(name, message.get("error"))
+        self.sagas.effect(name).note_report(message)
         if "error" in message:
             self._failures[name] += "snooze_ms" not in message
             if delay := message.get("snooze_ms") or self._retry_delay(message, self._failures[name]):
@@ -286,4 +292,7 @@ class SimulatedJob:
         identity = self.pending.pop(name).identity if name in self.pending else {}
         after = self._after.pop(name, len(self.history))
         self.history[name] = {"number": len(self.history) + 1, "name": name, "after": after, **identity, **fields}
+
+        effect = self.sagas.effect(name)
+        effect.has_completed |= "error" not in fields and (fields.get("kind") == "step" or effect.has_completed_child)
         return {"outcome": self.history[name]}

@@ -45,6 +45,8 @@ class HandlerResult:
         warning: Why the result of a completed job was discarded. Reading `result` then raises Failure.
         failure_handler: What the task's on_failure function did, if it ran.
         undone: The steps whose compensations have completed, in the order in which they ran.
+        standing: The steps of sagas whose work is done and was not undone, including a map with a completed child.
+        unknown: The steps of sagas that did not complete, but may have done their work.
     """
 
     outcome: OutcomeName
@@ -66,6 +68,8 @@ class HandlerResult:
     _value: Any
     failure_handler: HandlerResult | None = None
     undone: list[str] = field(default_factory=list)
+    standing: list[str] = field(default_factory=list)
+    unknown: list[str] = field(default_factory=list)
 
     @property
     def result(self) -> Any:
