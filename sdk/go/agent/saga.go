@@ -25,8 +25,15 @@ import (
 //
 // If fn returns an error or panics, or the job is cancelled or runs out of attempts, no further step starts in the
 // block. The cluster runs the compensations of its steps as child jobs, latest first, before the job runs another
-// step or ends. If the job is suspended or retried instead, nothing is undone. If a step's outcome is unknown, or
-// the job fails for another reason, it fails with the error kind "saga_undecided". Saga returns the error of fn.
+// step or ends. If the job is suspended or retried instead, nothing is undone. Saga returns the error of fn.
+//
+// A step that did not complete had no effect only if each of its attempts returned a [Permanent] error or [Snooze].
+// Otherwise, its outcome is unknown, even if fn has handled the error. A rollback then undoes nothing, and the job
+// fails with the error kind "saga_undecided", unless the step has [Always] or [NoEffect]. The job also fails that way
+// if it ends in the block for another reason.
+//
+// If fn returns nil after the job was cancelled, the block is still rolled back, unless it has completed a step that
+// has neither a compensation nor NoEffect. Put such a step last.
 //
 // Several goroutines may run steps in the block. A function or child that has begun is not interrupted if its
 // context is cancelled with a cause, as in an errgroup, because its outcome would then be unknown. Once fn has
@@ -138,7 +145,8 @@ func (s *stepState) enterSaga(ctx context.Context, name string) (*sagaBlock, err
 	return &sagaBlock{name: name, isRolledBack: slices.Contains(s.dispatch.RolledBack, name), left: make(chan struct{})}, nil
 }
 
-// finishSaga returns nil once the cluster has dropped the block's compensations.
+// finishSaga returns nil once the cluster has accepted the end of the block. After a cancellation, the cluster may
+// end the attempt instead.
 func (s *stepState) finishSaga(block *sagaBlock) error {
 	s.mu.Lock()
 	if block.isRolledBack {

@@ -37,8 +37,8 @@ func Compensate[T, Out any](fn func(result T) task.Child[Out]) RetryOption {
 // [Compensate] then receives the zero value.
 func Always() RetryOption { return RetryOption{effect: stepEffect{always: true}} }
 
-// NoEffect declares that a step changes nothing, so that its [Saga] can be rolled back even if the step has crashed
-// or timed out.
+// NoEffect declares that a step changes nothing, so that its [Saga] can be rolled back even if the step has crashed,
+// timed out or failed with an error that is not [Permanent].
 func NoEffect() RetryOption { return RetryOption{effect: stepEffect{none: true}} }
 
 // ForChildren applies [Compensate], [Always] and [NoEffect] to [Invoke], [Map] or [MapSettled]. Any other option

@@ -9,7 +9,7 @@ export interface SagaOptions<Result, Always extends boolean = boolean> {
 	compensate?: (result: Result | (Always extends true ? undefined : never)) => Child;
 	/** Also runs the compensation if the step began and did not complete. `compensate` then receives undefined. */
 	always?: Always;
-	/** Declares that the step changes nothing, so that its saga can be rolled back even if the step has crashed or timed out. */
+	/** Declares that the step changes nothing, so that its saga can be rolled back even if the step has crashed, timed out or thrown an error that is not permanent. */
 	noEffect?: boolean;
 }
 
