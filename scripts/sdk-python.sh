@@ -54,7 +54,7 @@ random_handlers() {
 	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args python "$PWD/tests/replay_agent.py"
 }
 random_handlers_without_node() {
-	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestHelperProcess ../../server/replaytest -args -signals-per-job python "$PWD/tests/replay_helper.py"
+	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestHelperProcess ../../server/replaytest -args -signals-per-job -cancels-between-attempts python "$PWD/tests/replay_helper.py"
 }
 # connection_faults sync|async tests one of the clients. The agent is tested with the first.
 connection_faults() {

@@ -9,12 +9,14 @@ func (g *generator) siblingProgram(id string, isKilled bool) *program {
 	slow := g.recoveringStep()
 	failing.AfterCallOf = slow.Name
 	slow.AfterOutcomeOf = failing.Name
-	slow.Killed = isKilled
+	if isKilled {
+		slow.kill(call{})
+	}
 
 	isCancelled := g.oneIn(2)
 	slow.WhileRunning.Cancel = isCancelled
 	if isKilled && !isCancelled && g.oneIn(2) { // neither branch has an outcome at the kill
-		failing.Killed = true
+		failing.kill(call{})
 		slow.AfterOutcomeOf = ""
 	}
 
@@ -54,7 +56,7 @@ func (g *generator) siblingProgram(id string, isKilled bool) *program {
 // failingStep returns a step whose first call is its last.
 func (g *generator) failingStep() statement {
 	s := g.named(opStep)
-	s.Failures = 1
+	s.fail(1, false)
 	s.MaxAttempts = 1
 	s.Millis = 5
 	s.TimeoutMillis = g.timeout()

@@ -22,11 +22,20 @@ func generate(id string, seed uint64, nativeRaces bool) *program {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for {
 		g := &generator{Rand: random}
-		if p := g.program(id, nativeRaces, needsKill(seed)); len(predict(p).steps) <= maxSteps {
+		var p *program
+		if hasSagas(seed) {
+			p = g.sagaProgram(id, needsKill(seed))
+		} else {
+			p = g.program(id, nativeRaces, needsKill(seed))
+		}
+		if p != nil && len(predict(p).steps) <= maxSteps {
 			return p
 		}
 	}
 }
+
+// hasSagas reports whether the seed's program has saga blocks. Each kind of program gets every rate of replays.
+func hasSagas(seed uint64) bool { return seed%8 >= 4 }
 
 // needsKill reports whether the seed's program finishes only after its agent is killed.
 func needsKill(seed uint64) bool { return seed%7 == 0 }
@@ -107,12 +116,16 @@ func (g *generator) block(depth int) (block []statement) {
 			block = append(block, g.simple()...)
 		}
 	}
-	if g.oneIn(10) {
-		throw := g.named(opThrow)
-		throw.Permanent = g.oneIn(2)
-		block = append(block, throw)
+	return append(block, g.occasionalThrow()...)
+}
+
+func (g *generator) occasionalThrow() []statement {
+	if !g.oneIn(10) {
+		return nil
 	}
-	return block
+	throw := g.named(opThrow)
+	throw.Permanent = g.oneIn(2)
+	return []statement{throw}
 }
 
 // guardedBlock returns a block that does not throw.
@@ -183,8 +196,7 @@ func (g *generator) simple() []statement {
 func (g *generator) gather() statement {
 	first := g.unreliableStep()
 	if g.oneIn(2) {
-		first.Failures = 1
-		first.Permanent = true
+		first.fail(1, true)
 	}
 	sequence := g.named(opLoop)
 	sequence.Count = 2
@@ -205,10 +217,24 @@ func (g *generator) timeout() int { return pick(g, 0, 0, 0, 0, 1, 10) }
 // delay returns milliseconds that are sometimes enough to suspend the job.
 func (g *generator) delay() int { return pick(g, 1, 1, 2, 5, 10, 20, 50, 1200) }
 
+// fail makes the first calls of a step's function fail without doing their work.
+func (s *statement) fail(calls int, isPermanent bool) {
+	c := call{Fault: faultError}
+	if isPermanent {
+		c.Fault = faultPermanent
+	}
+	s.Calls = slices.Repeat([]call{c}, calls)
+}
+
+// kill makes a step's first call lose its agent.
+func (s *statement) kill(c call) {
+	c.Fault = faultLost
+	s.Calls = slices.Insert(s.Calls, 0, c)
+}
+
 func (g *generator) unreliableStep() statement {
 	s := g.named(opStep)
-	s.Failures = pick(g, 0, 0, 1, 1, 2, 4)
-	s.Permanent = g.oneIn(6)
+	s.fail(pick(g, 0, 0, 1, 1, 2, 4), g.oneIn(6))
 	s.TimeoutMillis = g.timeout()
 	if g.oneIn(2) {
 		s.MaxAttempts = 1 + g.IntN(5)
@@ -219,7 +245,7 @@ func (g *generator) unreliableStep() statement {
 
 func (g *generator) recoveringStep() statement {
 	s := g.named(opStep)
-	s.Failures = g.IntN(2)
+	s.fail(g.IntN(2), false)
 	s.MaxAttempts = 2
 	s.TimeoutMillis = g.timeout()
 	s.Millis = g.delay()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,6 +22,8 @@ import (
 type handler struct {
 	job   *agent.Job[program]
 	trial *trial
+	// cancel cancels the submitted job in a test helper.
+	cancel func()
 }
 
 func (h handler) run(ctx context.Context) (string, error) {
@@ -58,6 +61,8 @@ func (h handler) execute(ctx context.Context, s *statement, suffix string, t *tr
 		return nil
 	case opTry:
 		return h.try(ctx, s, suffix, t)
+	case opSaga:
+		return agent.Saga(ctx, s.Name+suffix, func(ctx context.Context) error { return h.block(ctx, s.Body, suffix, t) })
 	case opLoop:
 		for i := range s.Count {
 			if err := h.block(ctx, s.Body, fmt.Sprint(suffix, ".", i), t); err != nil {
@@ -127,12 +132,14 @@ func (h handler) step(ctx context.Context, s *statement, name, seen string) (str
 		}
 		return decodeSignal(agent.WaitForTimeout(ctx, name, s.Signal, s.duration()))
 	case opInvoke:
-		return agent.Invoke(ctx, name, h.child(s, name))
+		return agent.Invoke(ctx, name, h.child(s, name), agent.ForChildren(effectOptions(h, s, name, identity)...))
+	case opMap:
+		return h.invokeAll(ctx, s, name)
 	case opRace:
 		return h.race(ctx, s, name)
 	default:
 	}
-	var options []agent.RetryOption
+	options := effectOptions(h, s, name, identity)
 	if s.MaxAttempts > 0 {
 		options = append(options, agent.MaxAttempts(s.MaxAttempts), agent.Retry(api.RetryPolicy{Initial: s.duration()}))
 	}
@@ -141,16 +148,55 @@ func (h handler) step(ctx context.Context, s *statement, name, seen string) (str
 	}
 	return agent.Step(ctx, name, func(call context.Context) (string, error) {
 		e := effect{stepID{h.job.Args.ID, name}, agent.StepAttempt(call), seen}
-		value := h.trial.perform(ctx, report{e, h.job.ID, agent.StepKey(call)})
-		if value != "" {
-			return value, nil
-		}
-		if s.TimeoutMillis > 0 {
-			<-call.Done()
-		}
-		return "", newError("unavailable", s.Permanent)
+		return h.endCall(call, s, h.trial.perform(ctx, report{e, h.job.ID, agent.StepKey(call)}))
 	}, options...)
 }
+
+func (h handler) endCall(ctx context.Context, s *statement, r response) (string, error) {
+	if r.Cancel {
+		h.cancel()
+	}
+	if r.Fault == faultHang || r.Fault != "" && s.TimeoutMillis > 0 {
+		<-ctx.Done()
+	}
+
+	switch r.Fault {
+	case "", faultLate:
+		return r.Value, nil
+	case faultSnooze:
+		return "", agent.Snooze(time.Second)
+	default:
+		return "", newError("unavailable", r.Fault == faultPermanent)
+	}
+}
+
+func (h handler) invokeAll(ctx context.Context, s *statement, name string) (string, error) {
+	var children []task.Child[string]
+	for i := range s.Body {
+		children = append(children, h.child(&s.Body[i], name+"/"+s.Body[i].Name))
+	}
+	join := func(results []string) string { return strings.Join(results, "+") }
+	results, err := agent.Map(ctx, name, children, agent.ForChildren(effectOptions(h, s, name, join)...))
+	return join(results), err
+}
+
+// effectOptions returns the options that concern a step's saga block.
+func effectOptions[T any](h handler, s *statement, name string, describe func(T) string) (options []agent.RetryOption) {
+	if s.Undo != nil {
+		options = append(options, agent.Compensate(func(result T) task.Child[string] {
+			return childJob(undoID(h.job.Args.ID, name, describe(result)), s.Undo, 1)
+		}))
+	}
+	if s.Always {
+		options = append(options, agent.Always())
+	}
+	if s.NoEffect {
+		options = append(options, agent.NoEffect())
+	}
+	return options
+}
+
+func identity(result string) string { return result }
 
 func (h handler) race(ctx context.Context, s *statement, name string) (string, error) {
 	value := "slept"
@@ -170,7 +216,12 @@ func (h handler) race(ctx context.Context, s *statement, name string) (string, e
 }
 
 func (h handler) child(s *statement, name string) task.Child[string] {
-	return task.Definition[program, string]{Type: jobType, MaxAttempts: cmp.Or(s.MaxAttempts, 1)}.With(program{ID: h.job.Args.ID + "/" + name, Body: s.Child.Body})
+	return childJob(h.job.Args.ID+"/"+name, s.Child, cmp.Or(s.MaxAttempts, 1))
+}
+
+func childJob(id string, p *program, maxAttempts int) task.Child[string] {
+	definition := task.Definition[program, string]{Type: jobType, MaxAttempts: maxAttempts, Retry: api.RetryPolicy{Initial: 5 * time.Millisecond}}
+	return definition.With(program{ID: id, Body: p.Body})
 }
 
 func (s *statement) duration() time.Duration { return time.Duration(s.Millis) * time.Millisecond }

@@ -39,6 +39,7 @@ type attempt struct {
 	programID string
 	// historyLength counts the outcomes that preceded the attempt.
 	historyLength int
+	sagaRequests  sync.Map // a sequence number → *wire.StepSaga
 }
 
 // A milestone is a point that a step can pass in several attempts.
@@ -127,7 +128,11 @@ func relay(ctx context.Context, format wire.Format, from, to *websocket.Conn, in
 func (p *proxy) fromAgent(ctx context.Context, m *wire.Message) {
 	switch {
 	case m.Step != nil:
-		p.attempt(m.Step.Job, m.Step.Fence).log(">", m)
+		a := p.attempt(m.Step.Job, m.Step.Fence)
+		a.log(">", m)
+		if m.Step.Saga != nil {
+			a.sagaRequests.Store(m.Step.Seq, m.Step.Saga)
+		}
 	case m.Result != nil:
 		a := p.attempt(m.Result.Job, m.Result.Fence)
 		a.log(">", m)
@@ -138,8 +143,7 @@ func (p *proxy) fromAgent(ctx context.Context, m *wire.Message) {
 		}
 		for _, name := range m.Result.Waits {
 			if id := (stepID{a.programID, name}); p.isFirst(milestone{id, "suspended"}) {
-				// The event may reach the leader before or after the result.
-				go a.send(context.WithoutCancel(ctx), m.Result.Job, a.statement(id).WhenSuspended, name)
+				go a.sendWhenSuspended(context.WithoutCancel(ctx), m.Result.Job, a.statement(id).WhenSuspended, name)
 			}
 		}
 	}
@@ -175,6 +179,9 @@ func (p *proxy) interceptAck(ctx context.Context, ack *wire.StepAck) *wire.StepA
 	s := a.statement(id)
 	if ack.Outcome != nil {
 		a.recorded.open(s.Name)
+		if ack.Outcome.Error == nil && p.isFirst(milestone{id, "succeeded"}) {
+			a.send(context.WithoutCancel(ctx), ack.Job, s.AfterOutcome, ack.Name)
+		}
 	}
 
 	// An overloaded node acknowledges a race with children without storing it, so its timers have not started.
@@ -186,6 +193,11 @@ func (p *proxy) interceptAck(ctx context.Context, ack *wire.StepAck) *wire.StepA
 		a.send(context.WithoutCancel(ctx), ack.Job, s.AfterDeadline, ack.Name)
 	}
 	isBoundary := started || s.Op == opStep || lastNumber(ack) > a.historyLength
+	if request, ok := a.sagaRequests.Load(ack.Seq); ok {
+		// A step whose start is recorded counts as interrupted unless its function runs.
+		saga := request.(*wire.StepSaga)
+		isBoundary = saga.Action == wire.SagaFinish && p.isFirst(milestone{stepID{a.programID, saga.Name}, "finished"})
+	}
 	if !isBoundary || ack.RejectionReason != "" || !a.shouldReplay() {
 		a.log("< step_ack", ack)
 		return ack

@@ -30,17 +30,30 @@ var (
 	programCount   = flag.Uint64("programs", 0, "the number of programs, instead of the test's default")
 	programTimeout = flag.Duration("program-timeout", 3*time.Minute, "the time without an effect after which a program counts as stuck")
 	showMessages   = flag.Bool("messages", false, "print the protocol messages of a failed program")
+	keepGoing      = flag.Bool("keep-going", false, "run the remaining programs after one has failed")
 )
 
 const (
-	concurrentTrials = 32
+	// longPrograms is the number of programs that each SDK and each helper runs in the long tests.
+	longPrograms     = 5000
+	concurrentTrials = 64
 	// agentSlots lets the functions of a parent and its child wait for each other in every trial.
-	agentSlots = 2 * concurrentTrials
+	agentSlots = 3 * concurrentTrials
 	// agentID survives a restart, so that the node need not wait for the old process's lease.
 	agentID = "interpreter"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.RunMain(m)) }
+
+// countPrograms returns the number of programs for a test that runs the given number by default.
+func countPrograms(normal uint64) uint64 {
+	return cmp.Or(*programCount, testenv.NormalOrLong(normal, longPrograms))
+}
+
+func mustStop(t *testing.T) bool {
+	t.Helper()
+	return t.Failed() && !*keepGoing
+}
 
 func TestGoHandlers(t *testing.T) {
 	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
@@ -53,7 +66,7 @@ func TestGoHandlers(t *testing.T) {
 			})
 		}
 		start := func() func() { return c.StartAgent(cfg, register).Crash }
-		suite{proxy: p, startAgent: start, client: c.Client(), programs: testenv.NormalOrLong[uint64](testenv.ShortOrNormal[uint64](10, 70), 3000)}.run(t.Context(), t)
+		suite{proxy: p, startAgent: start, client: c.Client(), programs: countPrograms(testenv.ShortOrNormal[uint64](10, 100))}.run(t.Context(), t)
 	})
 }
 
@@ -92,7 +105,7 @@ func TestAgentProcess(t *testing.T) {
 			process.Kill()
 		}
 	}
-	suite{proxy: p, startAgent: start, client: node.Client, programs: testenv.NormalOrLong[uint64](40, 600), nativeRaces: true}.run(ctx, t)
+	suite{proxy: p, startAgent: start, client: node.Client, programs: countPrograms(40), nativeRaces: true}.run(ctx, t)
 }
 
 type suite struct {
@@ -109,8 +122,8 @@ func (s suite) run(ctx context.Context, t *testing.T) {
 	var killedSeeds []uint64
 	var trials errgroup.Group
 	trials.SetLimit(concurrentTrials)
-	for i := range cmp.Or(*programCount, s.programs) {
-		if t.Failed() {
+	for i := range s.programs {
+		if mustStop(t) {
 			break
 		}
 		seed := *firstSeed + i
@@ -126,7 +139,7 @@ func (s suite) run(ctx context.Context, t *testing.T) {
 	_ = trials.Wait()
 
 	for seeds := range slices.Chunk(killedSeeds, concurrentTrials) {
-		if t.Failed() {
+		if mustStop(t) {
 			break
 		}
 		s.runAcrossRestart(ctx, t, seeds, func() {

@@ -50,7 +50,8 @@ type sagaScript struct {
 
 type sagaStatement struct {
 	// Step calls a function that takes Millis, has the effect Effect or else its name, and returns its name. Does is
-	// "fail" for a permanent error, "fail_once" for a transient one, or "hang" to exceed the step's timeout.
+	// "fail" for a permanent error, "fail_once" for a transient one, "lose_response" for an ordinary error after the
+	// effect of its only attempt, or "hang" to exceed the step's timeout.
 	Step   string `json:"step,omitempty"`
 	Effect string `json:"effect,omitempty"`
 	Does   string `json:"does,omitempty"`
@@ -113,16 +114,18 @@ func (in *sagaInterpreter) run(ctx context.Context, attempt int, statements []sa
 }
 
 func (in *sagaInterpreter) execute(ctx context.Context, attempt int, s sagaStatement) (err error) {
-	describe := func(result string) string { return result }
 	switch {
 	case s.Step != "":
-		options := sagaOptions(s.Step, s, describe)
+		options := sagaOptions(s.Step, s, identity)
 		if s.Does == "hang" {
 			options = append(options, agent.Timeout(50*time.Millisecond), agent.MaxAttempts(1))
 		}
+		if s.Does == "lose_response" {
+			options = append(options, agent.MaxAttempts(1))
+		}
 		_, err = agent.Step(ctx, s.Step, func(ctx context.Context) (string, error) { return s.Step, in.perform(ctx, s) }, options...)
 	case s.Invoke != "":
-		_, err = agent.Invoke(ctx, s.Invoke, scriptChild(s.Invoke, s.Body...), agent.ForChildren(sagaOptions(s.Invoke, s, describe)...))
+		_, err = agent.Invoke(ctx, s.Invoke, scriptChild(s.Invoke, s.Body...), agent.ForChildren(sagaOptions(s.Invoke, s, identity)...))
 	case s.Map != "":
 		options := sagaOptions(s.Map, s, func(results []string) string { return strings.Join(results, "+") })
 		child := scriptChild(s.Map, s.Body...)
@@ -170,6 +173,9 @@ func (in *sagaInterpreter) perform(ctx context.Context, s sagaStatement) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.effects = append(in.effects, cmp.Or(s.Effect, s.Step))
+	if s.Does == "lose_response" {
+		return errors.New("connection reset")
+	}
 	return nil
 }
 
@@ -268,7 +274,13 @@ func TestCancellationLetsASagaStepFinish(t *testing.T) {
 		sagaScript:  sagaScript{Program: []sagaStatement{{Saga: "order", Body: []sagaStatement{charge}}, mail}},
 		CancelAfter: 1,
 		State:       "cancelled",
-		Effects:     []string{"charge"},
+		Effects:     []string{"charge", "undo charge"},
+	}, sagaCase{
+		Name:        "an irreversible last step",
+		sagaScript:  sagaScript{Program: []sagaStatement{{Saga: "order", Body: []sagaStatement{{Step: "ship", Millis: 120_000}}}, mail}},
+		CancelAfter: 1,
+		State:       "cancelled",
+		Effects:     []string{"ship"},
 	})
 }
 

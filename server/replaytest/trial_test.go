@@ -1,15 +1,16 @@
 package replaytest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -17,9 +18,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// A trial is one run of a program on a node. It acts as the systems that the program's steps call, and
-// as the clients that signal and cancel its jobs. It is safe for concurrent use.
+// A trial is one run of a program, on a node or in a test helper. It is safe for concurrent use.
 type trial struct {
+	// client is nil for a test helper.
 	client  *client.Client
 	program *program
 	want    *prediction
@@ -29,10 +30,12 @@ type trial struct {
 	called, recorded gates
 	// readyForKill is called once all the functions that the kill must interrupt are running.
 	readyForKill func()
+	isCancelled  atomic.Bool
+	ledger       ledger
 
 	mu          sync.Mutex
 	rand        *rand.Rand
-	jobs        map[job.ID]bool
+	jobs        []job.ID
 	reports     []report
 	killedCalls int
 	problems    []string
@@ -40,17 +43,10 @@ type trial struct {
 	stuck       *time.Timer // ends the trial
 }
 
-// A report is the request that a step's function sends.
-type report struct {
-	effect
-	Job job.ID `json:"job,string"`
-	Key string `json:"key"`
-}
-
 func newTrial(c *client.Client, p *program, seed uint64, replayPercent int) *trial {
 	return &trial{
 		client: c, program: p, want: predict(p), replayPercent: replayPercent,
-		rand: rand.New(rand.NewPCG(seed, 1)), jobs: map[job.ID]bool{},
+		rand: rand.New(rand.NewPCG(seed, 1)),
 	}
 }
 
@@ -75,19 +71,40 @@ func (tr *trial) run(ctx context.Context) []string {
 	if err != nil {
 		return append(tr.compare(nil), fmt.Sprint("the job or a child did not finish: ", err))
 	}
-	return tr.compare(j)
+	return tr.compare(outcomeOf(j))
+}
+
+// An outcome describes a job that has finished.
+type outcome struct {
+	State  job.State    `json:"state"`
+	Result job.JSON     `json:"result,omitempty"`
+	Error  *job.Failure `json:"error,omitempty"`
+	ending
+}
+
+func outcomeOf(j *job.Job) *outcome {
+	sagas := cmp.Or(j.Steps.SagaState().Outcome, new(job.SagaOutcome))
+	return &outcome{State: j.State, Result: j.Result, Error: j.Error, ending: ending{sagas.Undone, sagas.Standing, sagas.Unknown}}
 }
 
 // compare returns the ways in which the effects, and the finished job unless it is nil, differ from the prediction.
-func (tr *trial) compare(j *job.Job) []string {
+func (tr *trial) compare(j *outcome) []string {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	problems := slices.Concat(tr.problems, compareEffects(tr.reports, tr.want.effects), checkKeys(tr.reports))
-	if j != nil && !tr.want.matches(j) {
-		return append(problems, fmt.Sprintf("the job is %s with result %s and error %s, want %s with %q and %+v",
-			j.State, j.Result, encodeJSON(j.Error), tr.want.state, tr.want.result, tr.want.failure))
+	want := tr.want
+	problems := slices.Concat(tr.problems, want.compareEffects(tr.reports), checkKeys(tr.reports))
+	if j == nil {
+		return problems
 	}
-	return problems
+
+	if !want.matches(j) {
+		problems = append(problems, fmt.Sprintf("the job is %s with result %s and error %s, want %s with %q and %+v",
+			j.State, j.Result, encodeJSON(j.Error), want.state, want.result, want.failure))
+	}
+	if !want.matchesEnding(j.ending) {
+		problems = append(problems, fmt.Sprintf("the ending is %s, want %s", encodeJSON(j.ending), encodeJSON(want.ending)))
+	}
+	return append(problems, tr.ledger.audit(tr.program.ID, want.blocks, j.State, j.ending)...)
 }
 
 // await waits for a job. Its error shows the steps on which a stuck job is blocked.
@@ -101,18 +118,12 @@ func (tr *trial) await(ctx context.Context, id job.ID) (*job.Job, error) {
 	return j, err
 }
 
-func (tr *trial) addJob(id job.ID) {
-	tr.mu.Lock()
-	defer tr.mu.Unlock()
-	tr.jobs[id] = true
-}
-
 // awaitChildren checks that the losers of races and the children of cancelled steps do not run forever.
 func (tr *trial) awaitChildren(ctx context.Context) error {
 	tr.mu.Lock()
-	jobs := maps.Clone(tr.jobs)
+	jobs := slices.Clone(tr.jobs)
 	tr.mu.Unlock()
-	for id := range jobs {
+	for _, id := range jobs {
 		_, err := tr.await(ctx, id)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Kind() == job.NotFound {
 			continue // continue-as-new has deleted the child
@@ -124,76 +135,12 @@ func (tr *trial) awaitChildren(ctx context.Context) error {
 	return nil
 }
 
-// perform records a call of a step's function. It returns the function's result, or "" if it must fail.
-func (tr *trial) perform(ctx context.Context, r report) string {
-	tr.mu.Lock()
-	isFirstCall := !slices.ContainsFunc(tr.reports, func(earlier report) bool { return earlier.stepID == r.stepID })
-	tr.reports = append(tr.reports, r)
-	if tr.stuck != nil && len(tr.reports) <= len(tr.want.effects) { // an endless loop is not progress
-		tr.stuck.Reset(*programTimeout)
-	}
-	tr.mu.Unlock()
-
-	s := tr.statement(r.stepID)
-	tr.called.open(s.Name)
-	if s.AfterCallOf != "" {
-		tr.called.await(ctx, s.AfterCallOf)
-	}
-	if s.AfterOutcomeOf != "" {
-		tr.recorded.await(ctx, s.AfterOutcomeOf)
-		time.Sleep(20 * time.Millisecond) // lets a faulty SDK deliver that outcome
-	}
-	if s.Killed && isFirstCall {
-		tr.awaitKill(ctx)
-		return ""
-	}
-
-	if r.Attempt <= s.Failures {
-		return ""
-	}
-	tr.send(ctx, r.Job, s.WhileRunning, r.Step)
-	return fmt.Sprint(r.Step, "#", r.Attempt)
-}
-
-func (tr *trial) awaitKill(ctx context.Context) {
-	tr.mu.Lock()
-	tr.killedCalls++
-	if tr.killedCalls == tr.want.killedCalls {
-		tr.readyForKill()
-	}
-	tr.mu.Unlock()
-	<-ctx.Done()
-}
-
-// statement returns an empty statement for a step that the prediction lacks.
-func (tr *trial) statement(id stepID) *statement {
-	if s := tr.want.steps[id]; s != nil {
-		return s
-	}
-	return &statement{}
-}
-
-func (tr *trial) send(ctx context.Context, id job.ID, e event, cause string) {
-	var err error
-	switch {
-	case tr.client == nil: // a test helper has received all events in advance
-		return
-	case e.Cancel:
-		_, err = tr.client.Jobs.Cancel(ctx, id, cause)
-	case e.Signal != "":
-		_, err = tr.client.Jobs.Signal(ctx, id, e.Signal, cause)
-	default:
-		return
-	}
-	tr.log("--", e)
-	if err != nil {
-		tr.mu.Lock()
-		defer tr.mu.Unlock()
-		tr.problems = append(tr.problems, fmt.Sprintf("sending %+v: %v", e, err))
-	}
-}
-
 func (tr *trial) shouldReplay() bool {
+	// Unless it cleans up, a handler that asks for a replay after a cancellation reports that it cannot finish its block.
+	if tr.isCancelled.Load() && !tr.program.AllowCleanup {
+		return false
+	}
+
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	return tr.rand.IntN(100) < tr.replayPercent
@@ -214,9 +161,9 @@ func (tr *trial) transcript() string {
 	return strings.Join(tr.messages, "\n")
 }
 
-// compareEffects ignores order, because each effect's trace shows what preceded it.
-func compareEffects(got []report, want []effect) (problems []string) {
-	missing := slices.Clone(want)
+// compareEffects ignores the order of concurrent effects, because each effect's trace shows what preceded it.
+func (p *prediction) compareEffects(got []report) (problems []string) {
+	missing := slices.Clone(p.effects)
 	for _, r := range got {
 		if i := slices.Index(missing, r.effect); i >= 0 {
 			missing = slices.Delete(missing, i, i+1)
@@ -226,6 +173,11 @@ func compareEffects(got []report, want []effect) (problems []string) {
 	}
 	if len(missing) > 0 {
 		problems = append(problems, fmt.Sprintf("%d effects are missing, starting with %s", len(missing), encodeJSON(missing[0])))
+	}
+
+	isInOrder := slices.EqualFunc(got, p.effects, func(r report, e effect) bool { return r.effect == e })
+	if len(problems) == 0 && !isInOrder && !p.isConcurrent {
+		problems = append(problems, "the effects are out of order: "+encodeJSON(got))
 	}
 	return problems
 }
@@ -242,7 +194,15 @@ func checkKeys(reports []report) []string {
 	return nil
 }
 
-func (p *prediction) matches(j *job.Job) bool {
+func (p *prediction) matchesEnding(e ending) bool {
+	isSameSet := func(a, b []string) bool {
+		return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+	}
+	isInOrder := p.hasConcurrentSagaSteps || p.hasJointRollback || slices.Equal(e.Undone, p.ending.Undone)
+	return isInOrder && isSameSet(e.Undone, p.ending.Undone) && isSameSet(e.Standing, p.ending.Standing) && isSameSet(e.Unknown, p.ending.Unknown)
+}
+
+func (p *prediction) matches(j *outcome) bool {
 	switch {
 	case p.state == job.Cancelled:
 		return j.State == job.Cancelled
@@ -250,12 +210,17 @@ func (p *prediction) matches(j *job.Job) bool {
 		return j.State == job.Completed && string(j.Result) == encodeJSON(p.result)
 	case !j.State.DeadLetter():
 		return false
+	case p.failure.kind != "":
+		return j.Error.Kind == p.failure.kind
+	case j.Error.Kind == job.SagaUndecidedKind:
+		return false
 	case p.failure.step == anyStep:
 		return j.Error.Step != "" && j.Error.Kind != "diverged"
 	case p.failure.step != "":
 		return j.Error.Step == p.failure.step && j.Error.Kind != "diverged"
 	}
-	return j.Error.Message == p.failure.description
+	message, _, _ := strings.Cut(j.Error.Message, "; ") // the rest names the steps of its sagas
+	return message == p.failure.description
 }
 
 func encodeJSON(v any) string {

@@ -1,5 +1,5 @@
 // Interprets the random programs of server/replaytest. See program_test.go there.
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import {
 	child,
@@ -8,13 +8,18 @@ import {
 	JobError,
 	NoSignalError,
 	signal,
+	Snooze,
 	StepError,
 	timer,
 	type RunningJob,
+	type StepContext,
 } from "@orrery-io/sdk";
 
 export const jobType = "replay.program";
 const addr = process.env["ORRERY_ADDR"]!;
+
+/** Emits "cancel" when a test helper must cancel the submitted job. */
+export const world = new EventEmitter();
 
 export interface Program {
 	id: string;
@@ -36,11 +41,20 @@ interface Statement {
 	losers: "await" | "cancel";
 	join: "plain" | "in_turn" | "as_completed" | "limited";
 	timeout_ms?: number;
+	undo?: Program;
+	always?: boolean;
+	no_effect?: boolean;
 	child: Program;
 	body: Statement[];
 	then: Statement[];
 	catch?: Statement[];
 	finally?: Statement[];
+}
+
+interface Response {
+	value: string;
+	fault?: "error" | "permanent" | "snooze" | "late" | "hang";
+	cancel?: boolean;
 }
 
 type Job = RunningJob<Program>;
@@ -67,6 +81,9 @@ async function runBlock(job: Job, block: Statement[], suffix: string, trace: str
 				break;
 			case "try":
 				await runTry(job, s, suffix, trace);
+				break;
+			case "saga":
+				await job.saga(s.name + suffix, () => runBlock(job, s.body, suffix, trace));
 				break;
 			case "loop":
 				for (let i = 0; i < s.count; i++) {
@@ -179,46 +196,70 @@ function callStep(job: Job, s: Statement, name: string, seen: string, abort?: Ab
 		case "wait":
 			return job.waitFor(name, s.signal, { timeout: s.ms, signal: abort });
 		case "invoke":
-			return job.invoke<string>(name, jobType, childPayload(job, s, name), {
-				job: { maxAttempts: s.max_attempts ?? 1 },
+			return job.invoke<string, Program, boolean>(name, jobType, childPayload(job, s, name), {
+				job: { maxAttempts: s.max_attempts ?? 1, retry: { initial: "5ms" } },
 				signal: abort,
+				...effectOptions(job, s, name),
 			});
+		case "map": {
+			const children = s.body.map((b) => childJob(childPayload(job, b, `${name}/${b.name}`)));
+			return job.map(name, children, effectOptions(job, s, name)).then((results) => results.join("+"));
+		}
 		case "race":
 			return job
 				.race(name, Object.fromEntries(s.body.map((b) => [b.name, toBranch(job, b, name)])))
 				.then(({ key, value }) => `${key}=${(value as string | null) ?? "slept"}`);
 	}
-	const perform = async (call: { key: string; attempt: number; signal: AbortSignal }) => {
+	const perform = async (call: StepContext) => {
 		running.get(job)!.add(name);
-		const value = await report(job, { step: name, attempt: call.attempt, trace: seen, key: call.key });
-		if (!value && s.timeout_ms && !call.signal.aborted) {
-			await once(call.signal, "abort");
-		}
-		running.get(job)!.delete(name);
-		if (!value) {
-			throw new JobError("unavailable", { permanent: s.permanent });
-		}
-		return value;
+		const response = await report(job, { step: name, attempt: call.attempt, trace: seen, key: call.key });
+		return endCall(s, call, response).finally(() => running.get(job)!.delete(name));
 	};
 	return job.step(name, perform, {
 		maxAttempts: s.max_attempts,
 		timeout: s.timeout_ms,
 		retry: s.ms ? { initial: `${s.ms}ms` } : undefined,
 		signal: abort,
+		...effectOptions(job, s, name),
 	});
 }
 
-async function report(job: Job, effect: object): Promise<string> {
+async function endCall(s: Statement, call: StepContext, { value, fault, cancel }: Response): Promise<string> {
+	if (cancel) {
+		world.emit("cancel");
+	}
+	const hangs = fault === "hang" || (fault && s.timeout_ms);
+	if (hangs && !call.signal.aborted) {
+		await once(call.signal, "abort");
+	}
+
+	if (!fault || fault === "late") {
+		return value;
+	}
+	throw fault === "snooze" ? new Snooze(1000) : new JobError("unavailable", { permanent: fault === "permanent" });
+}
+
+function effectOptions(job: Job, { undo, always, no_effect }: Statement, name: string) {
+	const compensate = (result: string | string[] | undefined) =>
+		childJob({ ...undo!, id: `${job.payload.id}/${name}!undo ${[result ?? ""].flat().join("+")}` });
+	return { compensate: undo && compensate, always, noEffect: no_effect };
+}
+
+async function report(job: Job, effect: object): Promise<Response> {
 	const body = JSON.stringify({ job: job.id, program: job.payload.id, ...effect });
 	const response = await fetch(`${addr}/effects`, { method: "POST", body });
-	return (await response.json()) as string;
+	return (await response.json()) as Response;
 }
 
 function toBranch(job: Job, s: Statement, name: string) {
 	if (s.op === "invoke") {
-		return child(jobType, childPayload(job, s, name), { maxAttempts: 1 });
+		return childJob(childPayload(job, s, name));
 	}
 	return s.op === "sleep" ? timer(s.ms) : signal(s.signal);
+}
+
+function childJob(program: Program) {
+	return child<string, Program>(jobType, program, { maxAttempts: 1 });
 }
 
 function childPayload(job: Job, s: Statement, name: string): Program {

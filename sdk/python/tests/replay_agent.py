@@ -47,6 +47,9 @@ async def run_block(job: orrery.Job, block: list[Statement], suffix: str, trace:
                 await asyncio.sleep(seconds(s))
             case "try":
                 await run_try(job, s, suffix, trace)
+            case "saga":
+                async with job.saga(s["name"] + suffix):
+                    await run_block(job, s["body"], suffix, trace)
             case "loop":
                 for i in range(s["count"]):
                     await run_block(job, s["body"], f"{suffix}.{i}", trace)
@@ -152,12 +155,15 @@ async def call_step(job: orrery.Job, s: Statement, name: str, seen: str) -> Any:
         case "wait":
             return await job.wait_for(name, s["signal"], seconds(s) or None)
         case "invoke":
-            return await job.invoke(name, to_branch(job, s, name))
+            return await job.invoke(orrery.Step(name, **effect_options(job, s, name)), to_branch(job, s, name))
+        case "map":
+            children = [to_branch(job, child, f"{name}/{child['name']}") for child in s["body"]]
+            return "+".join(await job.map(orrery.Step(name, **effect_options(job, s, name)), children))
         case "race":
             key, value = await job.race(name, {b["name"]: to_branch(job, b, name) for b in s["body"]})
             return f"{key}={value or 'slept'}"
 
-    options: dict[str, Any] = {}
+    options = effect_options(job, s, name)
     if "max_attempts" in s:
         options.update(max_attempts=s["max_attempts"], retry={"initial": f"{s['ms']}ms"})
     if "timeout_ms" in s:
@@ -173,6 +179,14 @@ async def call_step(job: orrery.Job, s: Statement, name: str, seen: str) -> Any:
     return await job.step(orrery.Step(name, **options), track)
 
 
+def effect_options(job: orrery.Job, s: Statement, name: str) -> dict[str, Any]:
+    def compensate(result: str | list[str] | None) -> orrery.Submission[Any]:
+        text = "+".join(result) if isinstance(result, list) else result or ""
+        return child_job(s["undo"], f"{job.payload['id']}/{name}!undo {text}", 1)
+
+    return {"compensate": compensate if "undo" in s else None, "always": "always" in s, "no_effect": "no_effect" in s}
+
+
 async def perform(job: orrery.Job, s: Statement, name: str, seen: str) -> Any:
     error: BaseException = orrery.Failure("unavailable")
     if "timeout_ms" in s:
@@ -182,10 +196,17 @@ async def perform(job: orrery.Job, s: Statement, name: str, seen: str) -> Any:
             error = cancellation
 
     effect = {"program": job.payload["id"], "step": name, "attempt": job.step_attempt, "trace": seen}
-    value = await asyncio.wrap_future(reporters.submit(report, {**effect, "job": str(job.id), "key": job.step_key}))
-    if not value:
-        raise orrery.Failure("unavailable", permanent=True) if "permanent" in s else error
-    return value
+    response = await asyncio.wrap_future(reporters.submit(report, {**effect, "job": str(job.id), "key": job.step_key}))
+    match response.get("fault"):
+        case None:
+            return response["value"]
+        case "permanent":
+            raise orrery.Failure("unavailable", permanent=True)
+        case "snooze":
+            raise orrery.Snooze(1)
+        case "hang":
+            await asyncio.Event().wait()
+    raise error
 
 
 def to_branch(job: orrery.Job, s: Statement, name: str) -> Any:
@@ -194,8 +215,11 @@ def to_branch(job: orrery.Job, s: Statement, name: str) -> Any:
             return orrery.timer(seconds(s))
         case "wait":
             return orrery.signal(s["signal"])
-    payload = {**s["child"], "id": f"{job.payload['id']}/{name}"}
-    return orrery.Submission(type=JOB_TYPE, payload=payload, max_attempts=s.get("max_attempts", 1))
+    return child_job(s["child"], f"{job.payload['id']}/{name}", s.get("max_attempts", 1))
+
+
+def child_job(program: dict[str, Any], id: str, max_attempts: int) -> orrery.Submission[Any]:
+    return orrery.Submission(JOB_TYPE, {**program, "id": id}, max_attempts=max_attempts, retry={"initial": "5ms"})
 
 
 def seconds(s: Statement) -> float:

@@ -30,10 +30,11 @@ def run_case(case: dict[str, Any]) -> dict[str, Any]:
         cancel_after=case.get("cancel_after_ms", math.inf) / 1000,
         children={JOB_TYPE: run_program},
     )
+    ending = {"state": run.outcome, "undone": run.undone, "standing": run.standing, "unknown": run.unknown}
     if run.outcome == "completed":
-        return {"state": run.outcome, "result": run.result}
+        return {**ending, "result": run.result}
     failure = run.error and build_outcome(None, run.error, None, "")
-    return {"state": run.outcome, "error": failure and failure.fields["error"]}
+    return {**ending, "error": failure and failure.fields["error"]}
 
 
 if __name__ == "__main__":
