@@ -76,6 +76,6 @@ func (j *simJob) hasUnknownEffect() bool {
 
 	// The SDK reports an uncaught step error as permanent, and that step has been judged above.
 	isCause := func(s *step) bool { return s.name == failure.Step && s.outcome != nil && s.outcome.Error != nil }
-	isStepError := failure.Permanent && slices.ContainsFunc(j.begun, isCause)
+	isStepError := failure.Permanent && failure.Kind != job.DivergedKind && slices.ContainsFunc(j.begun, isCause)
 	return !isStepError && !isConclusive(failure)
 }

@@ -122,7 +122,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 
 		// The SDK reports an uncaught step error as permanent, and that step has been judged above.
-		const isStepError = error?.permanent && this.#store.history.some((step) => step.name === error.step && step.error);
+		const namesFailedStep = this.#store.history.some((step) => step.name === error?.step && step.error);
+		const isStepError = namesFailedStep && error!.permanent && error!.kind !== "diverged";
 		return outcome !== "failed" || !(isStepError || isConclusive(error!));
 	}
 
