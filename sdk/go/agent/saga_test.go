@@ -90,6 +90,31 @@ func TestSagaEndings(t *testing.T) {
 	}
 }
 
+func TestBlockOfAChildStandsAfterItContinuesAsNew(t *testing.T) {
+	t.Parallel()
+	shipTask := task.Definition[bool, string]{Type: "ship"}
+	ship := func(ctx context.Context, j *agent.Job[bool]) (string, error) {
+		if hasShipped := j.Args; hasShipped {
+			return "", errNoAddress
+		}
+		if err := agent.Saga(ctx, "parcel", func(ctx context.Context) error { return pay(ctx, "carrier", 0) }); err != nil {
+			return "", err
+		}
+		return "", j.ContinueAsNew(ctx, true)
+	}
+	order := afterCharge(func(ctx context.Context) error {
+		_, err := agent.Invoke(ctx, "ship", shipTask.With(false))
+		return err
+	})
+
+	j := agenttest.Job{Children: func(a *agent.Agent) { agent.Handle(a, shipTask, ship) }}
+	runSteps(t, j, order, func(t *testing.T, o agenttest.Outcome) {
+		if got := fmt.Sprint(o.Undone, o.Standing, o.Unknown); got != "[] [charge] [ship]" {
+			t.Errorf("the undone, standing and unknown steps are %s, want [] [charge] [ship]", got)
+		}
+	})
+}
+
 func TestSagaStepKeepsItsOwnCancellation(t *testing.T) {
 	t.Parallel()
 	const undecided = `failed [] saga_undecided: nothing was rolled back, because step "ship" may have done its work`

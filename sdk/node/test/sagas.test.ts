@@ -189,6 +189,19 @@ describe("sagas in runHandler", () => {
 		assert.deepEqual([error?.kind, standing], ["saga_undecided", ["charge", "ship"]]);
 	});
 
+	it("does not roll back after a child whose block finished before it continued as new", async () => {
+		const ship: Handler = async (job) => {
+			if (job.payload) {
+				throw declined();
+			}
+			await job.saga("parcel", () => job.step("carrier", () => {}));
+			return job.continueAsNew("notify");
+		};
+		const handler: Handler = (job) => job.saga("order", () => job.invoke("ship", "ship", null));
+		const { error, unknown } = await runHandler(handler, null, { children: [["ship", ship]] });
+		assert.deepEqual([error?.kind, unknown], ["saga_undecided", ["ship"]]);
+	});
+
 	it("rejects if a compensation has no handler", () =>
 		assert.rejects(runHandler(order), /the compensation refund has no handler/));
 

@@ -97,6 +97,23 @@ def test_continuation_follows_the_rollback() -> None:
     assert (run.outcome, run.undone) == ("continued", ["charge", "charge"])
 
 
+def test_block_of_a_child_stands_after_it_continues_as_new() -> None:
+    def ship(job: orrery.BlockingJob) -> Any:
+        if job.payload:
+            raise orrery.Failure("no address", permanent=True)
+        with job.saga("parcel"):
+            job.step("carrier", str)
+        return job.continue_as_new("notify")
+
+    def handler(job: orrery.BlockingJob) -> None:
+        with job.saga("order"):
+            job.step(orrery.Step("charge", compensate=lambda _: orrery.Submission("refund")), str)
+            job.invoke("ship", orrery.Submission("ship"))
+
+    run = run_handler(handler, children={"ship": ship, "refund": lambda job: None})
+    assert (run.undone, run.standing, run.unknown) == ([], ["charge"], ["ship"])
+
+
 def test_call_cannot_run_a_saga() -> None:
     assert "a call cannot run a saga" in str(run_handler(order, is_call=True).error)
 

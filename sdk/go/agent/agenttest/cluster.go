@@ -53,6 +53,8 @@ type simJob struct {
 	// begun holds the same steps in order, and keeps them after the job has finished.
 	begun []*step
 	sagas sagaLedger
+	// continuedUnsettled is set if the job was unsettled when it continued as new.
+	continuedUnsettled bool
 	// endedByRollback is set if the job got its result after a complete rollback.
 	endedByRollback bool
 	// awaited names the steps that the job was last suspended for.
@@ -241,6 +243,7 @@ func (c *cluster) continueAsNew(j *simJob) {
 	j.dispatch.Checkpoint = nil
 	j.dispatch.Epoch++
 	j.dispatch.SuspendedAfter = 0
+	j.continuedUnsettled = j.isUnsettled()
 	j.begun = nil
 	j.sagas = sagaLedger{}
 	j.continuation = nil

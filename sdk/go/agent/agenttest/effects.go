@@ -57,14 +57,19 @@ func (j *simJob) sagaSteps(matches func(*step) bool) (names []string) {
 	return names
 }
 
+// isUnsettled reports whether a block is unfinished, one has finished and stands, or a step has an unknown outcome.
+func (j *simJob) isUnsettled() bool {
+	isUnsettled := func(s *step) bool { return s.isUnknown() || s.saga.isFinal && s.stands() }
+	return j.continuedUnsettled || len(j.sagas.steps) > 0 || slices.ContainsFunc(j.begun, isUnsettled)
+}
+
 // hasUnknownEffect reports whether a finished child may have done work that it has neither completed nor undone.
 func (j *simJob) hasUnknownEffect() bool {
-	isUnsettled := func(s *step) bool { return s.isUnknown() || s.saga.isFinal && s.stands() }
 	failure := j.result.Error
 	switch {
 	case j.result.Outcome == "completed":
 		return false
-	case len(j.sagas.steps) > 0, slices.ContainsFunc(j.begun, isUnsettled):
+	case j.isUnsettled():
 		return true
 	case j.endedByRollback:
 		return false

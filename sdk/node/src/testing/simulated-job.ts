@@ -77,6 +77,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	/** The rollback in progress, the child that it waits for, and the job's outcome afterward. */
 	#rollback: { steps: ReturnType<typeof rollBack>; child?: ChildJob; outcome: Outcome | undefined } | undefined;
 	#endedByRollback = false;
+	/** Whether its steps were unsettled when it continued as new. */
+	#continuedUnsettled = false;
 	#stopReason: StopReason | undefined;
 
 	constructor(
@@ -111,14 +113,15 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	get hasUnknownEffect(): boolean {
 		const { outcome, error } = this.run;
-		if (outcome === "completed" || this.#store.sagas.isUnsettled) {
+		if (outcome === "completed" || this.#continuedUnsettled || this.#store.sagas.isUnsettled) {
 			return outcome !== "completed";
 		}
 		if (this.#endedByRollback) {
 			return false;
 		}
 		if (outcome === "cancelled") {
-			return this.#store.history.length + this.run.children.length > 0 || this.run.checkpoint !== undefined;
+			const { children, continuations, checkpoint } = this.run;
+			return this.#store.history.length + children.length + continuations.length > 0 || checkpoint !== undefined;
 		}
 
 		// The SDK reports an uncaught step error as permanent, and that step has been judged above.
@@ -382,6 +385,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#recorder!.keepOutput();
 
 		this.#store.close();
+		this.#continuedUnsettled ||= this.#store.sagas.isUnsettled;
 		this.#store = new StepStore(this.simulation, this, this.run.continuations.length);
 
 		if (this.run.continuations.length > (this.options.maxContinuations ?? 10)) {

@@ -20,6 +20,7 @@ class SagaLedger:
         self.undone: list[str] = []
         self._rolled_back: list[str] = []
         self._effects: dict[str, StepEffect] = {}
+        self._continued_unsettled = False  # the job was unsettled when it continued as new
 
     @property
     def standing(self) -> list[str]:
@@ -32,7 +33,8 @@ class SagaLedger:
     @property
     def is_unsettled(self) -> bool:
         """Whether a block is unfinished, one has finished and stands, or a step has an unknown outcome."""
-        return bool(self.steps) or any(s.is_unknown or (s.is_final and s.stands) for s in self._effects.values())
+        has_open_work = any(step.is_unknown or (step.is_final and step.stands) for step in self._effects.values())
+        return self._continued_unsettled or bool(self.steps) or has_open_work
 
     def effect(self, name: str) -> StepEffect:
         return self._effects.setdefault(name, StepEffect(name))
@@ -77,5 +79,6 @@ class SagaLedger:
         self.abandoned = []
 
     def reset(self) -> None:
+        self._continued_unsettled = self.is_unsettled
         self._rolled_back = []
         self._effects = {}
