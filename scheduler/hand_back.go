@@ -82,7 +82,7 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 	}
 
 	admitter := cfg.Admitter.WithBudget(budget.WithLimit(admission.MaxRequestCost))
-	spec, missedOrder, rejection := admitter.AdmitDeclared(row, admission.Declaration{
+	spec, missedOrder, rejection := admitter.AdmitHandBack(row, admission.HandBack{
 		Options:   h.options,
 		Decode:    cfg.DecodeSubmission,
 		Agent:     access.Resolve(cfg.Machine, h.agentIdentity),

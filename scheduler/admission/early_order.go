@@ -10,7 +10,7 @@ import (
 // orderEarlyJob handles a job that was admitted before its task had a declaration, and whose agent has now supplied
 // an ordering key. It reports whether spec has taken the key. If missedOrder is set, the job must fail.
 // A job that neither takes the key nor fails runs with a warning.
-func (a *Admitter) orderEarlyJob(j *model.Job, d Declaration, spec *model.Spec, declared *model.Template) (isOrdered bool, missedOrder string) {
+func (a *Admitter) orderEarlyJob(j *model.Job, d HandBack, spec *model.Spec, declared *model.Template) (isOrdered bool, missedOrder string) {
 	// If the cluster cannot store the key, as when the memory for declarations is full, every job would fail.
 	stored := a.jobTypes.Declaration(model.DeclarationKey(j.Namespace, j.Type, j.Queue))
 	if stored == nil || stored.Options.Options()&model.OptionOrdering == 0 || d.ByPattern || d.InUpgrade {

@@ -4,6 +4,6 @@
 //   - quota.go, storage_quota.go: a namespace's quotas
 //   - history.go: counts over time; results.go: the recent results of job types and workflows
 //   - audit*.go: the audit log
-//   - declared.go: the rejections that name a task's declaration as their source
+//   - option_errors.go: the rejections that name a task's declaration as their source
 //   - owner.go: the owners of declarative resources
 package store

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Declaration holds the options that an agent's task declares for a job.
-type Declaration struct {
+// HandBack holds the options that an agent supplies for a job that it has not started.
+type HandBack struct {
 	// Options is wire.Reject.Options, and Decode decodes it.
 	Options job.JSON
 	Decode  DecodeFunc
@@ -24,12 +24,12 @@ type Declaration struct {
 	InUpgrade bool
 }
 
-// AdmitDeclared returns the spec that j has after it takes the declared value of each option that is unset.
+// AdmitHandBack returns the spec that j has after it takes the declared value of each option that is unset.
 // The spec has no payload.
 //
 // If the job was accepted before its task's declaration and has missed its ordering key, missedOrder describes
 // what a retry will do. The job must then fail with the new spec.
-func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (_ *model.Spec, missedOrder string, _ *Rejection) {
+func (a *Admitter) AdmitHandBack(j *model.Job, d HandBack) (_ *model.Spec, missedOrder string, _ *Rejection) {
 	unset := j.OpenOptions()
 	if typ := a.jobTypes.Type(model.KeyOf(j.Namespace, j.Type)); typ != nil && typ.Retention != nil {
 		unset &^= model.OptionRetention
@@ -106,7 +106,7 @@ func specWithDeclared(j *model.Job, declared *model.Template, taken model.Option
 
 // authorizeDeclared checks the options that lead to other queues, job types or secrets. The job's creator needs
 // the permissions to submit them, and the agent's own roles must cover them too.
-func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model.OptionSet, d Declaration) *Rejection {
+func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model.OptionSet, d HandBack) *Rejection {
 	target := access.JobTarget(j.Namespace, spec)
 	if spec.Queue != j.Queue {
 		if err := cmp.Or(checkCovered(d.Agent, j.Namespace, spec), d.Creator.CheckJob(j.Namespace, spec)); err != nil {
@@ -133,7 +133,7 @@ func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model
 // displacementScope returns the Spec.DisplacementScope of a job that takes its concurrency limits from its task.
 // Unless the agent operates the namespace, the job displaces only jobs of its queue and type, which the agent
 // could fail anyway.
-func (d Declaration) displacementScope(namespace string, spec *model.Spec) string {
+func (d HandBack) displacementScope(namespace string, spec *model.Spec) string {
 	scope := d.Creator.DisplacementScope(namespace, spec, nil)
 	if d.Agent.DisplacementScope(namespace, spec, nil) == "" {
 		return scope
