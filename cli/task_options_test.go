@@ -132,12 +132,12 @@ var routeCases = map[string]routeCase{
 		dropped: "on_failure",
 	},
 	"awaited-step": {route: admission.AwaitedStep, submit: requests(putStepWorkflow, parentRequest("run")), warned: awaitedOptions},
-	"child":        {route: admission.AwaitedChild, submit: requests(parentRequest("invoke")), warned: awaitedOptions},
+	"child":        {route: admission.AwaitedChild, submit: requests(parentRequest("invoke")), warned: mergingOptions},
 	"detached":     {submit: requests(parentRequest("detach"))},
 	"compensation": {
 		route:   admission.Compensation,
 		submit:  requests(parentRequest("compensate")),
-		dropped: awaitedOptions + " delay expires_in",
+		dropped: mergingOptions + " delay expires_in",
 	},
 }
 

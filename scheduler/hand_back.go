@@ -74,6 +74,15 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 		return nil
 	}
 
+	var ancestors *admission.Ancestors
+	if row.Parent != nil {
+		ancestors, err = admission.ReadAncestors(ctx, cfg.Machine, row.Parent.Job)
+		if err != nil {
+			t.log.WarnContext(ctx, "cannot read a job that was handed back", obs.JobID(row.ID), obs.Err(err))
+			return nil
+		}
+	}
+
 	cmd := &command.HandBack{Job: row.ID, Fence: h.attempt.fence}
 	refuse := func(cause string) *command.HandBack {
 		message := "the task on agent " + row.Agent + " declares an option that the job cannot take: " + cause
@@ -89,6 +98,7 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 		Creator:   access.Resolve(cfg.Machine, row.CreatedBy),
 		ByPattern: !slices.ContainsFunc(h.capabilities, func(c job.Capability) bool { return c.Type == row.Type }),
 		InUpgrade: row.CreatedAt < h.graceEnd,
+		Ancestors: ancestors,
 	})
 	if rejection != nil {
 		return refuse(rejection.Error())

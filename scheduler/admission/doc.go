@@ -11,7 +11,7 @@
 //
 // admission.go has the entry points, edit.go handles edits, schema.go validates payloads, keys.go
 // computes limit keys and unique.go computes the uniqueness digest. task_options.go applies a task's
-// declaration, with the exceptions in routes.go. hello.go checks what agents declare, and hand_back.go
+// declaration, with the exceptions in routes.go and ancestors.go. hello.go checks what agents declare, and hand_back.go
 // admits a job that an agent has handed back.
 //
 // Load shedding is implemented separately, in package cluster.

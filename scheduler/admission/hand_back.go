@@ -22,6 +22,8 @@ type HandBack struct {
 	// InUpgrade is set if the job was accepted after the cluster version rose, but before the leader had stored the
 	// declarations of the connected agents. Like an older job, it runs without its task's ordering key.
 	InUpgrade bool
+	// Ancestors is set if the job is an awaited child or a compensation.
+	Ancestors *Ancestors
 }
 
 // AdmitHandBack returns the spec that j has after it takes the declared value of each option that is unset.
@@ -55,7 +57,11 @@ func (a *Admitter) AdmitHandBack(j *model.Job, d HandBack) (_ *model.Spec, misse
 
 	if found&model.OptionOrdering != 0 {
 		var isOrdered bool
-		isOrdered, missedOrder = a.orderEarlyJob(j, d, spec, declared)
+		var rejection *Rejection
+		isOrdered, missedOrder, rejection = a.orderEarlyJob(j, d, spec, declared)
+		if rejection != nil {
+			return nil, "", rejection
+		}
 		if isOrdered {
 			taken |= model.OptionOrdering
 		}

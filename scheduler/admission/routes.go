@@ -40,11 +40,8 @@ type routeRules struct {
 const (
 	everyOption = ^model.OptionSet(0)
 	merging     = model.OptionDebounce | model.OptionCollect
-	// awaitedIgnores holds the options with which a job could merge into another, or wait for the job that awaits it.
-	awaitedIgnores = model.DeduplicationOptions | model.OptionOrdering
-	// timing holds the options that a job cannot get from a hand-back.
-	timing = model.OptionOrdering | model.OptionDelay
-	keys   = model.OptionSet(model.FieldConcurrency|model.FieldRate|model.FieldFairness) | model.OptionUnique
+	timing      = model.OptionOrdering | model.OptionDelay
+	keys        = model.OptionSet(model.FieldConcurrency|model.FieldRate|model.FieldFairness) | model.OptionUnique
 )
 
 var rulesByRoute = [...]routeRules{
@@ -54,9 +51,9 @@ var rulesByRoute = [...]routeRules{
 	Step:           {ignored: model.DeduplicationOptions, optional: timing},
 	Callback:       {ignored: model.DeduplicationOptions, optional: timing},
 	FailureHandler: {ignored: model.DeduplicationOptions, optional: timing},
-	AwaitedStep:    {ignored: awaitedIgnores, optional: timing},
-	AwaitedChild:   {ignored: awaitedIgnores},
-	Compensation:   {ignored: awaitedIgnores | model.OptionDelay | model.OptionExpiry, silent: true},
+	AwaitedStep:    {ignored: model.DeduplicationOptions | model.OptionOrdering, optional: timing},
+	AwaitedChild:   {ignored: model.DeduplicationOptions}, // see Ancestors for the ordering key
+	Compensation:   {ignored: model.DeduplicationOptions | model.OptionDelay | model.OptionExpiry, silent: true},
 	payloadOnly:    {ignored: everyOption, silent: true},
 }
 

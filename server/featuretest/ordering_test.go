@@ -149,8 +149,8 @@ func TestOrderingKeyRefusals(t *testing.T) {
 		const source = "workflow: flow\nsteps: [{id: a, job: send, with: step, ordering_key: k}]"
 		_, err := o.c.Workflows.Put(t.Context(), "flow", []byte(source), client.Precondition{})
 		mustSucceed(t, err)
-		for payload, want := range map[string]string{"job": "only a detached job", "workflow": "cannot have an ordering key"} {
-			body := `{"type":"parent","max_attempts":1,"ordering_key":"k","payload":"` + payload + `"}`
+		for payload, want := range map[string]string{"job": "could deadlock", "workflow": "cannot have an ordering key"} {
+			body := `{"type":"parent","max_attempts":1,"ordering_key":"other","payload":"` + payload + `"}`
 			if _, response := o.raw.do(http.MethodPost, "/v1/jobs?wait=1m", body); !strings.Contains(response, want) {
 				t.Errorf("a child %s: got %s, want an error with %q", payload, response, want)
 			}

@@ -115,8 +115,8 @@ func rejectOrderedChildren(s *scenarioRun) {
 	s.putWorkflow("outer", jsonObject{"workflow": "inner"})
 
 	once := jsonObject{"max_attempts": 1}
-	ofJob := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"type": "task.child"}}), once)
+	ofJob := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"type": "task.child"}}), once, jsonObject{"ordering_key": "other"})
 	ofRun := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"workflow": "outer"}}), once)
-	s.want(ofJob.path, jsonObject{"state": "failed", "error": containing("only a detached job")})
+	s.want(ofJob.path, jsonObject{"state": "failed", "error": containing("could deadlock")})
 	s.want(ofRun.path, jsonObject{"state": "failed", "error": containing("cannot have an ordering key")})
 }

@@ -54,6 +54,10 @@ func (h *Handler) explainOrder(ctx context.Context, viewer access.Principal, e *
 		e.Reasons = append(e.Reasons, failing.About(subject))
 	}
 	e.addNextStep("%s shows what that job is waiting for", job.ActionExplainJob.On(front.ID))
+	if front.IsRollingBack() { // an ordinary cancellation would wait for the rollback
+		e.addNextStep("%s lets the next job with the key start, but skips the rest of that job's rollback", job.ActionForceCancelJob.On(front.ID))
+		return
+	}
 	e.addNextStep("%s lets the next job with the key start", job.ActionCancelJob.On(front.ID))
 }
 

@@ -98,7 +98,7 @@ func (s *Session) admitCompensation(
 	template.Delay = 0
 	template.ExpiresIn = 0
 	dropStartConditions(&template.Spec)
-	submit, err := s.admitJob(principal, budget.New(ctx, admission.MaxRequestCost), parent, admission.Compensation, &template)
+	submit, err := s.admitJob(ctx, principal, budget.New(ctx, admission.MaxRequestCost), parent, admission.Compensation, &template)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -116,8 +116,6 @@ func dropStartConditions(spec *model.Spec) {
 	spec.Debounce = nil
 	spec.Collect = nil
 	spec.IdempotencyKey = ""
-	spec.OrderingKey = ""
-	spec.OrderingKeyFrom = ""
 	spec.RunAt = 0
 	spec.ExpiresAt = 0
 }

@@ -66,7 +66,7 @@ func Tags(tags ...string) Option {
 // CorrelationID stores your own ID with the job, for [Definition.Find]. It does not prevent duplicates.
 func CorrelationID(id string) Option { return func(s *api.Submission) { s.CorrelationID = id } }
 
-// OrderingKey makes the job wait until the earlier jobs with the same key have finished. An awaited child cannot have one.
+// OrderingKey makes the job wait until the earlier jobs with the same key have finished.
 func OrderingKey(key string) Option {
 	return func(s *api.Submission) {
 		s.OrderingKey = key
