@@ -35,7 +35,8 @@ func TestLargeHelloLeavesRoomForOtherTasks(t *testing.T) {
 			hello.Queues = append(hello.Queues, fmt.Sprint("q", i))
 		}
 		hello.Declarations = succeeds(json.Marshal(options))(t)
-		large := dialRawAgent(t, sim, "large", n, tokenA, "default")
+		token := createToken(t, d.admin, "large", job.RoleBinding{Role: "agent", Namespace: "default"})
+		large := dialRawAgent(t, sim, "large", n, token.Secret, "default")
 		large.send(wire.Message{Hello: hello})
 		large.await(wire.KindWelcome)
 

@@ -1,167 +1,114 @@
 package census
 
 import (
-	"cmp"
-	"log/slog"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Declarations stay in every node's memory, so their total size is limited. Those with agents come first, and the
-// agents of one identity get at most half of the memory. Those without agents keep the rest.
+// Declarations stay in every node's memory, so their total size has a fixed cap, of which the agents of one identity
+// get half. A declaration that does not fit is not stored, and displaces only those that are abandoned.
 
-// obsoleteAfter is how long an empty declaration stays without agents, if its queue does not exist. Agents
-// with a queue of their own would otherwise leave rows behind until the memory is full.
+// obsoleteAfter is the age at which an abandoned declaration without options is deleted, even if there is room.
 const obsoleteAfter = job.Day
 
 // The reasons why a declaration does not fit.
 const (
-	identityFull = "the declarations of this identity's agents exceed half of the memory for declarations" + fullRemedy
-	clusterFull  = "the memory for declarations is full" + fullRemedy
-	fullRemedy   = "; serve fewer tasks or queues, or raise --memory on all nodes"
+	identityFull = "the declarations of this identity's agents exceed half of the memory for declarations; serve fewer tasks or queues" + orRaiseMemory
+	clusterFull  = "the memory for declarations is full; delete the types of former tasks, serve fewer tasks or queues" + orRaiseMemory
+
+	orRaiseMemory = ", or raise --memory on all nodes"
 )
 
 // served is the declaration of a task that has agents.
 type served struct {
 	task
-	row                 *model.Declaration
-	bytes               int
-	isStored, isChanged bool
+	// stored is the current row, and wanted the one that should replace it. Either may be nil.
+	stored, wanted *model.Declaration
 	// owner is charged for the row.
 	owner *cohort
-	// weight is the size of the groups that the row belongs to. The heaviest rows are the first that do not fit.
-	weight int
 }
 
-// fitServed returns the changes for the tasks that have agents, and the memory that their declarations then use.
-// It reports the tasks that do not fit.
-func (c *Census) fitServed(n *count, rows []served, limit int) (set, remove []model.Declaration, used int) {
-	var wanted int
-	for i := range rows {
-		wanted += rows[i].bytes
+// fit returns the declarations to store and to delete, and reports those that do not fit. While the fleet is
+// incomplete, any declaration may still have agents, so fit deletes none.
+func (c *Census) fit(n *count, rows []served, isIncomplete bool) (set, remove []model.Declaration) {
+	rows = c.withinShares(n, rows)
+
+	room := c.cfg.Store.MaxDeclarationBytes()
+	all := c.cfg.Store.Declarations(func(*model.Declaration) bool { return true })
+	for _, d := range all {
+		room -= c.bytesOf(d)
 	}
-	identityLimit := c.cfg.Store.MaxDeclarationBytes() / 2
-	if wanted > min(limit, identityLimit) {
-		sortByWeight(rows)
+	var needed int
+	for i := range rows {
+		needed += c.growth(&rows[i])
 	}
 
-	usedBy, reported := map[string]int{}, map[*cohort]bool{}
-	for i := range rows {
-		r := &rows[i]
-		var cause string
-		switch {
-		case usedBy[r.owner.identity]+r.bytes > identityLimit:
-			cause = identityFull
-		case used+r.bytes > limit:
-			cause = clusterFull
-		default:
-			used += r.bytes
-			usedBy[r.owner.identity] += r.bytes
-			if r.isChanged {
-				set = append(set, *r.row)
-			}
-			continue
-		}
-
-		if r.isStored {
-			remove = append(remove, *r.row)
-		}
-		if !reported[r.owner] { // one task stands for the others, which would crowd out every other problem
-			reported[r.owner] = true
-			c.reportIgnored(n, task{namespace: r.namespace, jobType: r.jobType}, r.owner, parsedTask{problem: cause})
-		}
-	}
-	return set, remove, used
-}
-
-// sortByWeight moves to the end the rows of large programs, and those of tasks with many queues, such as one for
-// each host. The other agents of the same identity then keep their declarations.
-func sortByWeight(rows []served) {
-	byOwner, byType := map[*cohort]int{}, map[task]int{}
-	typeOf := func(r *served) task { return task{namespace: r.namespace, jobType: r.jobType} }
-	for i := range rows {
-		byOwner[rows[i].owner] += rows[i].bytes
-		byType[typeOf(&rows[i])] += rows[i].bytes
-	}
-	for i := range rows {
-		r := &rows[i]
-		r.weight = byOwner[r.owner]
-		if r.queue != job.DefaultQueue {
-			r.weight += byType[typeOf(r)]
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b served) int { return cmp.Compare(a.weight, b.weight) })
-}
-
-// fitIdle returns the declarations without agents that are obsolete, or that exceed the memory which is left. It
-// first evicts those whose queue does not exist, and then those that have had no agents for longest.
-func (c *Census) fitIdle(n *count, room int) (remove []model.Declaration) {
-	rows := c.cfg.Store.Declarations(func(d *model.Declaration) bool { return n.candidates[taskOf(d)] == nil })
-	idleSince := make(map[task]job.Time, len(rows))
-	var withoutQueue, withQueue []*model.Declaration
-	for _, d := range rows {
-		since := cmp.Or(c.idleSince[taskOf(d)], n.now)
-		idleSince[taskOf(d)] = since
-		switch {
-		case c.hasQueue(d):
-			withQueue = append(withQueue, d)
-		case d.Options == nil && n.now.Sub(since) >= obsoleteAfter:
+	isFull := needed > room
+	for _, d := range all {
+		isObsolete := d.Options == nil && n.now.Sub(d.DeclaredAt) >= obsoleteAfter
+		if !isIncomplete && (isFull || isObsolete) && c.isAbandoned(n, d) {
 			remove = append(remove, *d)
-			continue
-		default:
-			withoutQueue = append(withoutQueue, d)
+			room += c.bytesOf(d)
 		}
-		room -= c.cfg.Store.DeclarationBytes(d)
-	}
-	c.idleSince = idleSince
-	if room >= 0 {
-		return remove
 	}
 
-	// A new leader does not know how long a row has been idle, so the older declaration goes first.
-	byAge := func(a, b *model.Declaration) int {
-		return cmp.Or(cmp.Compare(idleSince[taskOf(a)], idleSince[taskOf(b)]), cmp.Compare(a.DeclaredAt, b.DeclaredAt))
-	}
-	slices.SortStableFunc(withoutQueue, byAge)
-	slices.SortStableFunc(withQueue, byAge)
-	obsolete := len(remove)
-	for _, d := range slices.Concat(withoutQueue, withQueue) {
-		if room >= 0 {
-			break
+	for i := range rows {
+		if growth := c.growth(&rows[i]); growth > max(room, 0) {
+			c.reportFull(n, &rows[i], clusterFull)
+		} else {
+			room -= growth
+			set = append(set, *rows[i].wanted)
 		}
-		room += c.cfg.Store.DeclarationBytes(d)
-		remove = append(remove, *d)
 	}
-	c.cfg.Log.Warn("evicting the options of tasks without agents, because their memory is full", slog.Int("count", len(remove)-obsolete))
-	return remove
+	return set, remove
 }
 
-func (c *Census) hasQueue(d *model.Declaration) bool {
-	if d.Queue == job.DefaultQueue {
-		return true
+// withinShares returns the rows that have a change which fits into the share of their owner's identity.
+func (c *Census) withinShares(n *count, rows []served) []served {
+	usedBy := map[string]int{}
+	for i := range rows {
+		usedBy[rows[i].owner.identity] += c.bytesOf(rows[i].stored)
+	}
+
+	share := c.cfg.Store.MaxDeclarationBytes() / 2
+	return slices.DeleteFunc(rows, func(r served) bool {
+		if r.wanted == nil {
+			return true
+		}
+		growth := c.growth(&r)
+		if growth > max(share-usedBy[r.owner.identity], 0) {
+			c.reportFull(n, &r, identityFull)
+			return true
+		}
+		usedBy[r.owner.identity] += growth
+		return false
+	})
+}
+
+func (c *Census) growth(r *served) int { return c.bytesOf(r.wanted) - c.bytesOf(r.stored) }
+
+func (c *Census) bytesOf(d *model.Declaration) int {
+	if d == nil {
+		return 0
+	}
+	return c.cfg.Store.DeclarationBytes(d)
+}
+
+// reportFull reports only the first task of each cohort, because the others would crowd out every other problem.
+func (c *Census) reportFull(n *count, r *served, cause string) {
+	if !n.reportedFull[r.owner] {
+		n.reportedFull[r.owner] = true
+		c.reportIgnored(n, task{namespace: r.namespace, jobType: r.jobType}, r.owner, parsedTask{problem: cause})
+	}
+}
+
+// isAbandoned reports whether a declaration has neither agents nor a queue, as when each host had a queue of its own.
+func (c *Census) isAbandoned(n *count, d *model.Declaration) bool {
+	if n.candidates[taskOf(d)] != nil || d.Queue == job.DefaultQueue {
+		return false
 	}
 	_, err := c.cfg.Store.Queue(model.KeyOf(d.Namespace, d.Queue))
-	return job.KindOf(err) != job.NotFound
-}
-
-// fit returns the declarations to store and to delete. While the fleet is incomplete, any declaration may still have
-// agents, so fit deletes none, and stores new ones only in the free memory.
-func (c *Census) fit(n *count, rows []served, isIncomplete bool) (set, remove []model.Declaration) {
-	limit := c.cfg.Store.MaxDeclarationBytes()
-	if isIncomplete {
-		rows = slices.DeleteFunc(rows, func(r served) bool { return r.isStored })
-		if len(rows) == 0 {
-			return nil, nil
-		}
-		for _, d := range c.cfg.Store.Declarations(func(*model.Declaration) bool { return true }) {
-			limit -= c.cfg.Store.DeclarationBytes(d)
-		}
-		set, _, _ = c.fitServed(n, rows, limit)
-		return set, nil
-	}
-
-	set, remove, used := c.fitServed(n, rows, limit)
-	return set, append(remove, c.fitIdle(n, limit-used)...)
+	return job.KindOf(err) == job.NotFound
 }

@@ -77,6 +77,7 @@ func (c *capacityTest) count(fleet *Fleet) Result {
 			delete(c.store, d.Key())
 		}
 		for _, d := range change.Set {
+			d.DeclaredAt = c.now
 			c.store[d.Key()] = &d
 		}
 		if len(c.store) > c.store.MaxDeclarationBytes() {
@@ -112,45 +113,35 @@ func TestOneIdentityGetsHalfOfTheMemory(t *testing.T) {
 	}
 }
 
-func TestSmallProgramDisplacesLargeOneOfItsIdentity(t *testing.T) {
+func TestFullMemoryKeepsStoredDeclarations(t *testing.T) {
 	c := newCapacityTest(t)
-	const large = "shared default a b c d e f g h"
-	c.count(fleetOf(large))
-	c.count(fleetOf(large, "shared default order"))
-	c.want(true, "order default")
-}
+	c.count(fleetOf("a default,mail x y", "a default z"))
+	c.count(fleetOf("b default b1 b2 b3 b4"))
 
-func TestQueuesOfHostsAreTheFirstNotToFit(t *testing.T) {
-	c := newCapacityTest(t)
-	agents := []string{"shop default,mail x y"}
-	for i := range 20 {
-		host := "host" + strconv.Itoa(i)
-		agents = append(agents, host+" default,"+host+" deploy")
-	}
-
-	problems := c.count(fleetOf(agents...)).Problems
-	c.want(true, "x default", "x mail", "y default", "y mail", "deploy default")
-	if len(problems) != 1 || problems[0].Type != "deploy" || problems[0].Error != clusterFull {
-		t.Errorf("got the problems %+v, want one for deploy", problems)
+	problems := c.count(fleetOf("b default b1 b2 b3 b4", "c default c1 c2 c3")).Problems
+	c.want(true, "x default", "y mail", "z default", "b4 default", "c1 default")
+	c.want(false, "c2 default", "c3 default")
+	if len(problems) != 1 || problems[0].Type != "c2" || problems[0].Error != clusterFull {
+		t.Errorf("got the problems %+v, want one for c2", problems)
 	}
 }
 
-func TestIdleDeclarationsAreEvictedOnlyForRoom(t *testing.T) {
+func TestAbandonedDeclarationsMakeRoom(t *testing.T) {
 	c := newCapacityTest(t)
-	for _, agent := range []string{"a default z", "a default y", "a mail x", "a host w", "a default v"} {
-		c.count(fleetOf(agent))
+	for i := range 8 {
+		c.count(fleetOf("a host" + strconv.Itoa(i) + " deploy"))
 	}
-	c.count(fleetOf("b default b1 b2 b3 b4 b5"))
-	c.want(true, "z default", "y default", "x mail", "w host", "v default")
+	c.count(fleetOf("a mail deploy"))
+	c.want(true, "deploy host0")
 
-	fleet := fleetOf("b default b1 b2 b3 b4 b5", "c default c1 c2")
+	fleet := fleetOf("b default b1 b2")
 	fleet.Incomplete = true
 	c.count(fleet)
-	c.want(true, "z default", "w host")
+	c.want(true, "deploy host0", "b1 default")
 
-	c.count(fleetOf("b default b1 b2 b3 b4 b5", "c default c1 c2"))
-	c.want(false, "w host", "z default")
-	c.want(true, "y default", "x mail", "v default", "c1 default", "c2 default")
+	c.count(fleetOf("b default b1 b2"))
+	c.want(false, "deploy host0", "deploy host7")
+	c.want(true, "deploy mail", "b2 default")
 }
 
 func TestEmptyDeclarationWithoutQueueIsPruned(t *testing.T) {
@@ -159,7 +150,7 @@ func TestEmptyDeclarationWithoutQueueIsPruned(t *testing.T) {
 	c.store[declared.Key()] = declared
 	c.count(fleetOf("a default,mail,gone,served plain"))
 
-	for range obsoleteAfter / job.Hour {
+	for range obsoleteAfter/job.Hour - 1 {
 		c.count(fleetOf("a served plain"))
 	}
 	c.want(true, "plain gone")

@@ -63,8 +63,6 @@ type Census struct {
 	rowCount  int
 	problems  map[task]*model.DeclarationProblem
 	reported  []model.DeclarationProblem
-	// idleSince holds when each stored declaration was first seen without agents.
-	idleSince map[task]job.Time
 }
 
 // New returns a Census.
@@ -91,8 +89,8 @@ func (t task) compare(other task) int {
 type candidate struct {
 	parsedTask
 	agents int
-	// smallest is the smallest cohort among those agents.
-	smallest *cohort
+	// owner is the first cohort among those agents.
+	owner *cohort
 }
 
 // count holds the intermediate results of Count.
@@ -103,6 +101,8 @@ type count struct {
 	problems   map[task]*model.DeclarationProblem
 	// worst holds the vote that each problem with an error describes.
 	worst map[task]parsedTask
+	// reportedFull holds the cohorts with a declaration that does not fit.
+	reportedFull map[*cohort]bool
 }
 
 // Count compares a fleet with the stored declarations.
@@ -113,10 +113,11 @@ func (c *Census) Count(fleet *Fleet, now job.Time) Result {
 	}
 
 	n := &count{
-		now:        now,
-		candidates: map[task][]candidate{},
-		problems:   map[task]*model.DeclarationProblem{},
-		worst:      map[task]parsedTask{},
+		now:          now,
+		candidates:   map[task][]candidate{},
+		problems:     map[task]*model.DeclarationProblem{},
+		worst:        map[task]parsedTask{},
+		reportedFull: map[*cohort]bool{},
 	}
 	for key, members := range fleet.cohorts {
 		c.addVotes(n, key, members)
@@ -200,12 +201,12 @@ func (n *count) add(t task, vote parsedTask, members *cohort) {
 	candidates := n.candidates[t]
 	if i := slices.IndexFunc(candidates, func(c candidate) bool { return c.encoded == vote.encoded }); i >= 0 {
 		candidates[i].agents += members.agents
-		if members.isSmallerThan(candidates[i].smallest) {
-			candidates[i].smallest = members
+		if members.precedes(candidates[i].owner) {
+			candidates[i].owner = members
 		}
 		return
 	}
-	n.candidates[t] = append(candidates, candidate{parsedTask: vote, agents: members.agents, smallest: members})
+	n.candidates[t] = append(candidates, candidate{parsedTask: vote, agents: members.agents, owner: members})
 }
 
 // problem returns the problem of a task, which it creates if this count has not found one yet.
@@ -262,18 +263,11 @@ func (c *Census) decide(n *count, t task, isIncomplete bool) served {
 		problem.Options = differences.Names()
 	}
 
-	row := stored
+	row := served{task: t, stored: stored, owner: first.owner}
 	if isChanged {
-		row = &model.Declaration{Namespace: t.namespace, Type: t.jobType, Queue: t.queue, Options: inEffect}
+		row.wanted = &model.Declaration{Namespace: t.namespace, Type: t.jobType, Queue: t.queue, Options: inEffect}
 	}
-	return served{
-		task:      t,
-		row:       row,
-		bytes:     c.cfg.Store.DeclarationBytes(row),
-		isStored:  stored != nil,
-		isChanged: isChanged,
-		owner:     first.smallest,
-	}
+	return row
 }
 
 // commands sorts rows by namespace, and divides them into commands of a limited size.

@@ -124,14 +124,9 @@ type cohort struct {
 	document     *Document
 }
 
-// isSmallerThan orders cohorts by the number of their declarations. No two cohorts are equal.
-func (c *cohort) isSmallerThan(other *cohort) bool {
-	return cmp.Or(
-		cmp.Compare(len(c.capabilities)*len(c.queues), len(other.capabilities)*len(other.queues)),
-		cmp.Compare(c.identity, other.identity),
-		cmp.Compare(c.Digest, other.Digest),
-		cmp.Compare(c.offers, other.offers),
-	) < 0
+// precedes orders cohorts, so that a count does not depend on the order of a map.
+func (c *cohort) precedes(other *cohort) bool {
+	return cmp.Or(cmp.Compare(c.identity, other.identity), cmp.Compare(c.Digest, other.Digest), cmp.Compare(c.offers, other.offers)) < 0
 }
 
 // Add adds an agent. The document is nil if its hello had no declarations.
