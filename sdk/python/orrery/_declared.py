@@ -41,7 +41,7 @@ BITS = {
     "debounce": 524288,
     "collect": 1048576,
     "resources": 4194304,
-    "delay": 0,  # too late for a job that has been dispatched
+    "delay": 0,  # the leader takes it from the hello
 }
 
 # The values that count as set, but have the effect of an omitted option.
@@ -59,6 +59,8 @@ NEUTRAL: Mapping[str, Any] = {
     "placement": "",
     "on_failure": "",
 }
+
+_ORDERED_ATTEMPTS = 20
 
 # Options that replace each other.
 _ALTERNATIVES = {"fairness_key": "fairness_key_from", "fairness_key_from": "fairness_key", "expires_in": "expires_at"}
@@ -125,4 +127,9 @@ def keep_removals(job: Submission, declared: Mapping[str, Any]) -> None:
         if name not in NEUTRAL:
             raise ValueError(f"cannot remove {name} from one job, because {job.type} declares it; set another value")
         if getattr(job, name) is None:
-            setattr(job, "fairness_key" if name == "fairness_key_from" else name, copy.copy(NEUTRAL[name]))
+            setattr(job, "fairness_key" if name == "fairness_key_from" else name, _neutral_value(job, name))
+
+
+def _neutral_value(job: Submission, name: str) -> Any:
+    is_ordered = (job.ordering_key or job.ordering_key_from) and "ordering_key" not in without.turned_off(vars(job))
+    return _ORDERED_ATTEMPTS if name == "max_attempts" and is_ordered else copy.copy(NEUTRAL[name])

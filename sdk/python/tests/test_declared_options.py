@@ -233,3 +233,15 @@ def test_recorder_applies_the_options_to_a_job_by_name():
         app.client.submit("payout")
         with pytest.raises(OSError, match="pager"):  # from the failure handler
             jobs.run()
+
+
+def test_saving_a_fetched_resource_changes_nothing(client):
+    fetched = client.put_schedule("payouts", {"expressions": "@yearly", "template": {"type": "payout"}})
+    assert (fetched.template.queue, fetched.template.max_attempts) == ("bank", 1)
+    assert client.put_schedule("payouts", fetched.to_json()).revision == fetched.revision
+
+    edited = client.put_schedule("payouts", {**fetched.to_json(), "description": "yearly"})
+    assert (edited.template, edited.inherited) == (fetched.template, fetched.inherited)
+
+    workflow = client.put_workflow("flow", "{workflow: flow, steps: [{job: payout}]}")
+    assert client.put_workflow("flow", client.workflow("flow").source).version == workflow.version

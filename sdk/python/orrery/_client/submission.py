@@ -38,7 +38,7 @@ class Submission(SubmissionOptions, Generic[R]):
     _declared_options: tuple[str, ...] = field(default=(), kw_only=True, repr=False, compare=False)
     # The names that were passed to Task.options, or None if no task created the submission.
     _task_overrides: tuple[str, ...] | None = field(default=None, kw_only=True, repr=False, compare=False)
-    # The payload without the defaults that models filled in, if it has any.
+    # The payload without the defaults of the function and of models, if it has any.
     _explicit_payload: Any = field(default=None, kw_only=True, repr=False, compare=False)
     _positional: int | None = field(default=None, kw_only=True, repr=False, compare=False)
     _provisional_id: int | None = field(default=None, kw_only=True, repr=False, compare=False)

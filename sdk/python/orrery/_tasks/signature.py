@@ -71,6 +71,15 @@ def may_shift_arguments(function: Any) -> bool:
     return forwarding.leading is None or may_shift_arguments(function.__wrapped__)
 
 
+def may_supply_arguments(function: Any) -> bool:
+    """Reports whether a wrapper may supply an argument that the caller omits."""
+    if not hasattr(function, "__wrapped__"):
+        return False
+    variadic = {p.kind: p.name for p in _own_parameters(function)}
+    forwarding = _read_forwarding(function, variadic.get(_ARGS.kind), variadic.get(_KWARGS.kind))
+    return forwarding.may_add or may_supply_arguments(function.__wrapped__)
+
+
 def payload_mismatch(sender: Any, receiver: Any) -> str | None:
     """Returns what the receiver must change to accept every payload of the sender, or None.
 

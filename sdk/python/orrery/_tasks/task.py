@@ -142,13 +142,14 @@ class Task(Generic[P, R]):
         codec = self._definition.codec
         try:
             payload = codec.encode_arguments(args, kwargs)
-            codec.check_keys(payload, self._options)
+            defaults = codec.omitted_defaults(payload, [self._options, self._original._options])
+            codec.check_keys(payload | defaults, self._options)
         except TypeError as exc:
             raise TypeError(f"invalid arguments for {self.name}: {exc}") from None
 
         submission = Submission(
             self.name,
-            payload,
+            payload | defaults,
             _task_options=self._options,
             _decode_result=self._original._decode,
             _task_overrides=tuple(self._overrides),
@@ -158,6 +159,9 @@ class Task(Generic[P, R]):
         )
         for hook in hooks:
             hook(submission)
+        if defaults and submission._explicit_payload is None and isinstance(submission.payload, dict):
+            # A child's digest must stay the same when a default changes.
+            submission._explicit_payload = {k: v for k, v in submission.payload.items() if k not in defaults}
         if submission.type == self.name:  # a hook can send the job to another task
             _declared.keep_removals(submission, self._original._options)
         return submission
