@@ -63,7 +63,7 @@ options that agents have declared for its task. Connected agents declare them ag
 func newTypeLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ls",
-		Short: "List defined job types",
+		Short: "List defined job types and the agents' tasks",
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[*api.JobType]{

@@ -8,11 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/text/builtinhint"
 )
-
-// alwaysOfferedTypes lists the job types that `orrery agent start` always offers. If a narrowed role does
-// not cover one of them, the type is ignored instead of rejecting the agent.
-var alwaysOfferedTypes = []string{"echo", "sleep", "fail"}
 
 // admitHello returns an error unless the principal may make the claims in a hello. The leader checks
 // the ID again, because this node's state may be out of date.
@@ -90,8 +87,8 @@ func applyGrant(principal access.Principal, grant *model.AgentGrant, hello *wire
 }
 
 // admitQueuesAndTypes checks that the principal's role covers every combination of queue and job type
-// that the agent could receive. It removes the alwaysOfferedTypes that the role does not cover from
-// hello, and rejects the agent if that leaves no type.
+// that the agent could receive. If the role does not cover a built-in type that needs no flag, it removes that type
+// from hello, and rejects the agent only if that leaves no type.
 func admitQueuesAndTypes(principal access.Principal, namespace string, hello *wire.Hello) *job.Error {
 	var admitted []job.Capability
 	for _, capability := range hello.Capabilities {
@@ -103,7 +100,7 @@ func admitQueuesAndTypes(principal access.Principal, namespace string, hello *wi
 		switch {
 		case deniedQueue < 0:
 			admitted = append(admitted, capability)
-		case !slices.Contains(alwaysOfferedTypes, capability.Type):
+		case !builtinhint.IsAlwaysOffered(capability.Type):
 			return errNarrowedAgent(principal, target(hello.Queues[deniedQueue]))
 		}
 	}

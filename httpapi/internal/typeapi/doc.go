@@ -3,5 +3,6 @@
 // Main files:
 //
 //   - job_types.go: the routes
+//   - tasks.go: adds the tasks that have no definition
 //   - decode.go: decodes a type definition
 package typeapi

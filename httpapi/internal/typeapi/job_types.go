@@ -1,7 +1,6 @@
 package typeapi
 
 import (
-	"cmp"
 	"reflect"
 
 	"github.com/orrery-io/orrery/api"
@@ -39,7 +38,7 @@ func (h *Handler) Resource() rest.Resource {
 					{Name: "paused", Kind: "boolean", NoDefault: true, Doc: "If true, only paused types. If false, only types that are not paused."},
 				},
 				Paged:       true,
-				Returns:     "A page of defined or paused types, sorted by name. The Link header with rel=next has the URL of the next page.",
+				Returns:     "A page of the types that are defined or paused, and of the agents' tasks, sorted by name. The Link header with rel=next has the URL of the next page.",
 				CurlExample: `$ORRERY/v1/types`,
 				Handler:     rest.Out(h.listTypes),
 			},
@@ -48,7 +47,7 @@ func (h *Handler) Resource() rest.Resource {
 				OperationID: "getType",
 				Permission:  access.View,
 				Summary:     "Get a job type",
-				Description: "A type without a definition exists too, with revision 0, if agents have declared options for its task.",
+				Description: "A type without a definition exists too, with revision 0, if its task has declared options or a connected agent.",
 				Cacheable:   true,
 				Returns:     "The job type. The ETag starts with its revision.",
 				CurlExample: `$ORRERY/v1/types/email.send`,
@@ -129,31 +128,26 @@ func (h *Handler) listTypes(x *rest.Exchange) (*api.JobTypeList, error) {
 	filtersByPause := x.Query.Values.Has("paused")
 	paused := x.Query.Boolean("paused", false)
 
-	types, next := rest.List(x, "types", h.Machine.Types(), func(row *model.Type) (string, bool) {
-		stateMatches := !filtersByPause || row.Paused == paused
-		return row.Name, row.Namespace == x.Namespace && matches(row.Name) && stateMatches
+	types, next := rest.List(x, "types", h.knownTypes(x.Namespace, matches), func(row *model.Type) (string, bool) {
+		return row.Name, !filtersByPause || row.Paused == paused
 	}, h.typeView)
 	return &api.JobTypeList{Types: types, NextCursor: next}, nil
 }
 
 func (h *Handler) getType(x *rest.Exchange) (*api.JobType, error) {
 	row := h.Machine.Type(x.Key())
-	declarations := h.declarationsOf(x.Namespace, x.Name)
-	if row == nil && len(declarations) == 0 {
-		return nil, fsm.ErrNoType(x.Name)
-	}
 	if row == nil {
-		row = &model.Type{Namespace: x.Namespace, Name: x.Name}
-		for _, d := range declarations {
-			row.CreatedAt = min(cmp.Or(row.CreatedAt, d.DeclaredAt), d.DeclaredAt)
-			row.UpdatedAt = max(row.UpdatedAt, d.DeclaredAt)
+		tasks := h.knownTypes(x.Namespace, func(name string) bool { return name == x.Name })
+		if len(tasks) == 0 {
+			return nil, fsm.ErrNoType(x.Name)
 		}
+		row = tasks[0]
 	}
 
 	h.ReportAppliedIndex(x)
 	x.SetETagRevision(row.Rev)
 	view := h.typeView(row)
-	view.EffectiveOptions = effectiveOptions(row, declarations)
+	view.EffectiveOptions = effectiveOptions(row, h.declarationsOf(x.Namespace, x.Name))
 	return view, nil
 }
 

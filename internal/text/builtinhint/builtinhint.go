@@ -29,3 +29,11 @@ func Suffix(jobType string) string {
 	}
 	return ""
 }
+
+// IsAlwaysOffered reports whether `orrery agent start` handles a job type without any flag.
+func IsAlwaysOffered(jobType string) bool {
+	return jobType == "echo" || jobType == "sleep" || jobType == "fail"
+}
+
+// IsBuiltIn reports whether a job type has a built-in handler.
+func IsBuiltIn(jobType string) bool { return IsAlwaysOffered(jobType) || For(jobType) != "" }

@@ -2,7 +2,7 @@
 
 import { html } from "../lib/ui.js";
 import { Sparkline } from "../lib/chart.js";
-import { loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { Card, loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
 import { table } from "../lib/table.js";
@@ -46,6 +46,7 @@ export default function Types() {
   const trends = useHistory({ group_by: "type", max_series: maxTrends });
   const comparable = useComparableCounts(totals.data);
   const paused = useResource("/v1/types", { query: { paused: true, limit: maxTypes }, watch: ["type"] }).data?.types;
+  const known = useResource("/v1/types", { query: { limit: maxTypes }, watch: ["type"] }).data?.types ?? [];
   const pauseBadge = (/** @type {Api<"HistorySeries">} */ s) =>
     paused?.some((t) => t.name === s.name) && html` <${StateBadge} of="paused" />`;
   const typeLink = (/** @type {Api<"HistorySeries">} */ s) => link(["types", s.name ?? ""], timeRange().query);
@@ -94,13 +95,25 @@ export default function Types() {
       totals.loading ? { ...totals, data: undefined } : totals,
       ({ series }) =>
         html`${table({
-          label: "Job types",
-          rows: series.filter((s) => !s.other),
-          rowKey: (s) => s.name ?? "",
-          onOpen: (s) => navigate(typeLink(s)),
-          columns,
-          empty: "No jobs were submitted or run in this period.",
-        })}
-        ${series.length > maxTrends && html`<p class="dim">This page lists up to ${maxTypes} of the busiest types, with trends for the first ${maxTrends}.</p>`}`,
+            label: "Job types",
+            rows: series.filter((s) => !s.other),
+            rowKey: (s) => s.name ?? "",
+            onOpen: (s) => navigate(typeLink(s)),
+            columns,
+            empty: "No jobs were submitted or run in this period.",
+          })}
+          ${series.length > maxTrends && html`<p class="dim">This page lists up to ${maxTypes} of the busiest types, with trends for the first ${maxTrends}.</p>`}
+          <${OtherTypes} names=${known.map((t) => t.name).filter((name) => !series.some((s) => s.name === name))} />`,
     )}`;
+}
+
+/**
+ * Links to the definitions and tasks that the table lacks, such as a task that has had no job.
+ * @param {{names: string[]}} props
+ */
+function OtherTypes({ names }) {
+  if (!names.length) return null;
+  return html`<${Card} title="Other job types">
+    <div class="bar">${names.map((name) => html`<a key=${name} href=${link(["types", name])}>${name}</a>`)}</div>
+  </>`;
 }
