@@ -82,7 +82,7 @@ type Schedule struct {
 	Host string `json:"host,omitempty"`
 	// LastDuration is the run time of the latest finished job or run that has one.
 	LastDuration job.Duration `json:"last_duration,omitempty"`
-	// Inherited names the fields of the template that the schedule does not set. They show the current defaults.
+	// Inherited names the fields of the template that the schedule does not set. They show the current defaults of the job type, or the options of its task.
 	Inherited []string `json:"inherited,omitempty"`
 	// Summary is a plain-English description of when the schedule fires.
 	Summary string `json:"summary"`

@@ -204,6 +204,11 @@ func (m *Machine) TypeDefaults(namespace, jobType string) *job.Defaults {
 	return nil
 }
 
+// EffectiveTemplate returns the template of a schedule with the options of its job type and its task.
+func (m *Machine) EffectiveTemplate(s *model.Schedule) *model.Template {
+	return s.Template.Effective(m.TypeDefaults(s.Namespace, s.Template.Type))
+}
+
 // Types returns all job type definitions, sorted by key.
 func (m *Machine) Types() []*model.Type {
 	return entry.AllRows(m.memory().Types)

@@ -115,7 +115,7 @@ func (w *remoteWork) addDefinitions(machine stateMachine, restoredAt job.Time) {
 
 	for _, s := range machine.Schedules() {
 		if s.CreatedAt <= restoredAt {
-			w.add(s.Namespace, s.Template.Type, s.Template.Timeout)
+			w.add(s.Namespace, s.Template.Type, s.Template.Effective(nil).Timeout)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package backupfile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -43,17 +45,35 @@ func DispatchDelay(ctx context.Context, q database.Queryer) (job.Duration, error
 		}
 		return nil
 	})
+	taskLeases, tasksErr := declaredLeases(ctx, q)
 	schedulesErr := database.EachNamedDoc(ctx, q, "schedules", func(_ model.Key, s *model.Schedule) error {
-		delay = max(delay, s.Template.Lease)
+		// The task may have changed since the schedule's latest tick.
+		delay = max(delay, s.Template.Effective(nil).Lease, taskLeases[model.KeyOf(s.Namespace, s.Template.Type)])
 		return nil
 	})
 
-	stepLease, stepsErr := longestStepLease(ctx, q)
-	return max(delay, stepLease), errors.Join(typesErr, schedulesErr, stepsErr)
+	stepLease, stepsErr := longestStepLease(ctx, q, taskLeases)
+	return max(delay, stepLease), errors.Join(typesErr, tasksErr, schedulesErr, stepsErr)
+}
+
+// declaredLeases returns the longest lease that each job type's task declares in any queue.
+func declaredLeases(ctx context.Context, q database.Queryer) (map[model.Key]job.Duration, error) {
+	leases := map[model.Key]job.Duration{}
+	versions, err := database.Collect(ctx, q, database.Column[int], "SELECT * FROM pragma_user_version")
+	if err != nil || versions[0] < gate.Declarations {
+		return leases, err
+	}
+
+	return leases, database.EachNamedDoc(ctx, q, "declarations", func(_ model.Key, d *model.Declaration) error {
+		if key := model.KeyOf(d.Namespace, d.Type); d.Options != nil {
+			leases[key] = max(leases[key], d.Options.Values.Lease)
+		}
+		return nil
+	})
 }
 
 // longestStepLease searches the latest version of each workflow, and the versions that are still in use.
-func longestStepLease(ctx context.Context, q database.Queryer) (lease job.Duration, _ error) {
+func longestStepLease(ctx context.Context, q database.Queryer, taskLeases map[model.Key]job.Duration) (lease job.Duration, _ error) {
 	runs, runsErr := unfinishedRuns(ctx, q)
 	refs := slices.Collect(maps.Keys(runs))
 	workflowsErr := database.EachNamedDoc(ctx, q, "workflows", func(key model.Key, _ *model.Workflow) error {
@@ -61,9 +81,10 @@ func longestStepLease(ctx context.Context, q database.Queryer) (lease job.Durati
 		return nil
 	})
 
-	walkErr := outlineLoader(ctx, q).Walk(refs, func(_ workflow.Ref, outline workflow.Outline) {
+	walkErr := outlineLoader(ctx, q).Walk(refs, func(ref workflow.Ref, outline workflow.Outline) {
+		namespace, _ := ref.Workflow.Split()
 		for _, j := range outline.Jobs {
-			lease = max(lease, j.Lease)
+			lease = max(lease, cmp.Or(j.Lease, taskLeases[model.KeyOf(namespace, j.Type)]))
 		}
 	})
 	return lease, errors.Join(runsErr, workflowsErr, walkErr)

@@ -236,7 +236,7 @@ func lastSuccessTime(s *model.Schedule, maxDelay job.Duration) job.Time {
 	}
 
 	// The time between planning and finishing, less the run time and the intended delays, is how late the tick started.
-	startDelay := last.FinishedAt.Sub(last.PlannedAt) - last.Duration - s.Jitter - s.Template.Delay
+	startDelay := last.FinishedAt.Sub(last.PlannedAt) - last.Duration - s.Jitter - s.Template.Effective(nil).Delay // a job type sets no delay
 	if !last.Manual && startDelay > maxDelay {
 		return max(last.PlannedAt, s.CreatedAt)
 	}

@@ -30,7 +30,7 @@ func (r *recoveryCheck) overrunMayEndByItself(ctx context.Context, p *model.Aler
 		return withinGrace
 	case !r.isStillOverrunning(ctx, s):
 		return true
-	case s.Overlap == job.OverlapAllow && s.Template.Unique == nil: // no tick is lost, so only a hang matters
+	case s.Overlap == job.OverlapAllow && r.machine.EffectiveTemplate(s).Unique == nil: // no tick is lost, so only a hang matters
 		return withinGrace || hasBaseline
 	case !catchesUpSoon:
 		return false

@@ -182,9 +182,7 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 	}
 
 	c := newScheduleCondition(api.ConditionScheduleFailing, s)
-	if t := m.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
-		c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, t.Defaults).Queue
-	}
+	c.Queue = scheduleQueue(m, s)
 	c.Since = last.FinishedAt
 	c.Job = last.Job
 	c.Run = last.Run
@@ -222,7 +220,7 @@ func ScheduleMismatch(m *fsm.Machine, alert *model.Alert) (field, problem string
 		return "", ""
 	}
 
-	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s))
+	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, m.TypeDefaults(s.Namespace, s.Template.Type))
 	filters := []struct{ field, filter, actual string }{
 		{"queue", alert.Queue, target.Queue},
 		{"type", alert.Type, target.Type},

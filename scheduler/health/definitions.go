@@ -34,7 +34,7 @@ func (c *Checker) checkDefinitions(ctx context.Context, n *namespace) error {
 	}
 
 	for _, s := range n.schedules {
-		add("Schedule "+s.Name, selectorProblem(s.Template.Requires))
+		add("Schedule "+s.Name, selectorProblem(s.Template.Effective(nil).Requires))
 		add("Schedule "+s.Name, commandProblem(&s.Template))
 	}
 	for _, t := range n.types {

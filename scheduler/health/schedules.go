@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -62,18 +61,12 @@ func (c *Checker) checkSchedule(ctx context.Context, n *namespace, s *model.Sche
 		add(scheduleMissed(s))
 	}
 	if isOverrunning(s, n.now, window) {
-		add(scheduleOverrunning(s))
+		add(scheduleOverrunning(s, c.cfg.Machine.EffectiveTemplate(s)))
 	}
 }
 
-// scheduleQueue returns the queue of a schedule's jobs, after the defaults of their type apply.
-func scheduleQueue(m *fsm.Machine, s *model.Schedule) string {
-	return access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue
-}
-
-func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
-	return m.TypeDefaults(s.Namespace, s.Template.Type)
-}
+// scheduleQueue returns the queue of a schedule's jobs, or "" if it starts a workflow.
+func scheduleQueue(m *fsm.Machine, s *model.Schedule) string { return m.EffectiveTemplate(s).Queue }
 
 // isReportable reports whether a problem that s had at occurredAt still counts. An ended schedule
 // has no tick that could clear the problem, so it counts only for the given window.
@@ -247,7 +240,7 @@ func scheduleAhead(s *model.Schedule) api.Condition {
 	return c
 }
 
-func scheduleOverrunning(s *model.Schedule) api.Condition {
+func scheduleOverrunning(s *model.Schedule, effective *model.Template) api.Condition {
 	c, outcomes := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
 	c.Count = outcomes.OverrunTicks
 	c.Since = outcomes.OverrunSince
@@ -257,7 +250,7 @@ func scheduleOverrunning(s *model.Schedule) api.Condition {
 		scheduleCommand(job.ActionShowSchedule, s))
 
 	switch {
-	case s.Template.Unique != nil: // a manual run is rejected while the unfinished job holds the key
+	case effective.Unique != nil: // a manual run is rejected while the unfinished job holds the key
 		setFix(&c, "%s The warning clears when a later job finishes in time.", fixOf(&c))
 	case s.Overlap != job.OverlapAllow:
 		setFix(&c, "%s The warning clears when a later job or run finishes in time. To start one, run %s.",
@@ -312,7 +305,7 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 	return c, true
 }
 
-// newScheduleCondition returns a warning about s without a cause or a fix.
+// newScheduleCondition returns a warning about s without a queue, a cause or a fix.
 func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 	namespace := model.NamespaceName(s.Namespace)
 	c := api.Condition{
@@ -324,7 +317,6 @@ func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 		Workflow:  s.Workflow,
 	}
 	if s.Workflow == "" {
-		c.Queue = s.Template.Queue
 		c.Type = s.Template.Type
 	}
 	c.Page = Page(&c)

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/task"
 	"github.com/orrery-io/orrery/server/featuretest"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/recovery"
@@ -234,12 +235,24 @@ func TestDispatchDelayCoversExplicitLeases(t *testing.T) {
 			d := api.ScheduleDefinition{Expressions: []string{"@yearly"}, Template: api.ScheduleTemplate{Type: "export", Lease: lease}}
 			return c.Schedules.Put(ctx, "export", d, client.Precondition{})
 		},
+		"task of a schedule": func(ctx context.Context, c *client.Client) (any, error) {
+			d := api.ScheduleDefinition{Expressions: []string{"@yearly"}, Template: api.ScheduleTemplate{Type: "export"}}
+			return c.Schedules.Put(ctx, "export", d, client.Precondition{})
+		},
+		"task of a step": func(ctx context.Context, c *client.Client) (any, error) {
+			return c.Workflows.Put(ctx, "w", []byte("{workflow: w, steps: [{job: export}]}"), client.Precondition{})
+		},
 	}
 	for name, create := range sources {
 		t.Run(name, func(t *testing.T) {
 			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 				recovered, ctx := c.StartStandalone(), t.Context()
 				succeeds(create(ctx, recovered.Client))(t)
+				if strings.HasPrefix(name, "task") {
+					c.StartAgent(agent.Config{}, func(a *agent.Agent) {
+						agent.Handle(a, task.Definition[any, int](export), func(context.Context, *agent.Job[any]) (int, error) { return 0, nil })
+					}).Stop()
+				}
 				backup := c.backUp(recovered)
 				recovered.Stop()
 				mustSucceed(t, recoverDir(t, recovered.Config.Data))

@@ -3,6 +3,7 @@ package scheduleapi
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -12,33 +13,11 @@ import (
 )
 
 // decodeEdit decodes a valid definition that the client has derived from a response. It preserves what the
-// definition in a response does not show: which values are the job type's defaults, and the implicit run_as.
+// definition in a response does not show: which values are inherited, and the implicit run_as.
 func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte) (*model.ScheduleSpec, error) {
-	shown, err := json.Marshal(h.withTypeDefaults(old).ScheduleSpec)
+	body, err := withoutInherited(body, &old.Template, h.effectiveTemplate(old))
 	if err != nil {
 		return nil, err
-	}
-	var before, after struct {
-		Template map[string]json.RawMessage `json:"template"`
-	}
-	if err := errors.Join(json.Unmarshal(shown, &before), json.Unmarshal(body, &after)); err != nil {
-		return nil, err
-	}
-
-	isEdited := func(name string) bool { return !rest.SameJSON(before.Template[name], after.Template[name]) }
-	if after.Template != nil {
-		inherited := old.Template.InheritedFields() &^ submission.DefaultFieldsWhere(isEdited)
-		if isEdited("type") {
-			inherited &= model.FieldMaxAttempts // the former type's default must not make a command repeat
-		}
-		if string(before.Template["max_attempts"]) == "1" && (isEdited("type") || isEdited("retry")) {
-			inherited &^= model.FieldMaxAttempts // the edit would raise the default, but the body allows one attempt
-		}
-		body = job.JSON(body).MergePatch(submission.PatchRemovingInheritedFields(inherited))
-		if own := old.Template.Resources; len(own) > 0 && !isEdited("resources") { // the body also has the type's resources
-			patch, _ := json.Marshal(map[string]any{"template": map[string]any{"resources": own}}) // numbers can be encoded
-			body = replaceField(body, patch, []string{"template", "resources"})
-		}
 	}
 	spec, err := DecodeSchedule(body)
 	if err != nil {
@@ -55,4 +34,59 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 		spec.RunAs = author.Name
 	}
 	return spec, nil
+}
+
+// withoutInherited removes from a definition the options of its template that are as they were shown, and that came
+// from the job type or the task. own is the stored template.
+func withoutInherited(body job.JSON, own, shown *model.Template) (job.JSON, error) {
+	var before map[string]json.RawMessage
+	var after struct {
+		Template map[string]json.RawMessage `json:"template"`
+	}
+	encoded, err := json.Marshal(shown)
+	if err := errors.Join(err, json.Unmarshal(encoded, &before), json.Unmarshal(body, &after)); err != nil || after.Template == nil {
+		return body, err
+	}
+
+	isEdited := func(name string) bool { return !rest.SameJSON(before[name], after.Template[name]) }
+	inherited := optionsNamed(submission.DefaultFieldNames(own.InheritedFields()))
+	const attempts = model.OptionSet(model.FieldMaxAttempts)
+	if isEdited("type") {
+		inherited &= attempts // the former type's default must not make a command repeat
+	}
+	inherited |= shown.FromTask
+	if len(own.Resources) > 0 {
+		inherited |= model.OptionResources
+	}
+	changesDefault := isEdited("type") || isEdited("retry") && shown.FromTask&attempts == 0
+	if shown.MaxAttempts == 1 && changesDefault {
+		inherited &^= attempts // the edit would raise the default, but the body allows one attempt
+	}
+	inherited &^= optionsNamed(slices.DeleteFunc(slices.Clone(submission.FieldNames), func(name string) bool { return !isEdited(name) }))
+
+	// The values of metadata and resources were merged with the schedule's own, which must remain.
+	removals, ownParts := map[string]any{}, map[string]any{}
+	for name := range after.Template {
+		if model.OptionNamed(name)&inherited != 0 {
+			removals[name] = nil
+		}
+	}
+	if inherited&model.OptionMetadata != 0 && len(own.Metadata) > 0 {
+		ownParts["metadata"] = own.Metadata
+	}
+	if inherited&model.OptionResources != 0 && len(own.Resources) > 0 {
+		ownParts["resources"] = own.Resources
+	}
+	for _, fields := range []map[string]any{removals, ownParts} {
+		patch, _ := json.Marshal(map[string]any{"template": fields}) // strings and numbers can be encoded
+		body = body.MergePatch(patch)
+	}
+	return body, nil
+}
+
+func optionsNamed(fields []string) (options model.OptionSet) {
+	for _, name := range fields {
+		options |= model.OptionNamed(name)
+	}
+	return options
 }

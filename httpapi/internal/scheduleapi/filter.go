@@ -88,20 +88,19 @@ func (h *Handler) matches(filter *scheduleFilter, isFailing failingTest, row *mo
 		return false
 	}
 
-	effective := h.withTypeDefaults(row)
-	template := &effective.Template
+	template := h.effectiveTemplate(row)
 	lacksTag := func(tag string) bool { return !slices.Contains(template.Tags, tag) }
 	hasJob := sliceutil.Allows(filter.jobTypes, template.Type) && sliceutil.Allows(filter.queues, template.Queue)
 	if !hasJob || slices.ContainsFunc(filter.tags, lacksTag) {
 		return false
 	}
-	if len(filter.hosts) > 0 && !slices.Contains(filter.hosts, h.hostOf(effective)) {
+	if len(filter.hosts) > 0 && !slices.Contains(filter.hosts, h.hostOf(template)) {
 		return false
 	}
 
 	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), filter.searchText) }
 	searched := []string{row.Name, row.Description, template.Type, row.Workflow, template.Requires}
-	return slices.ContainsFunc(searched, hasText) || hasText(commandOf(effective))
+	return slices.ContainsFunc(searched, hasText) || hasText(commandOf(row))
 }
 
 func commandOf(s *model.Schedule) string {
@@ -109,11 +108,11 @@ func commandOf(s *model.Schedule) string {
 }
 
 // hostOf returns api.Schedule.Host. It uses only the definition, so it reveals nothing about agents.
-func (h *Handler) hostOf(s *model.Schedule) string {
-	if s.Template.Requires == "" {
+func (h *Handler) hostOf(effective *model.Template) string {
+	if effective.Requires == "" {
 		return ""
 	}
-	requires, err := h.selectors.Parse(s.Template.Requires)
+	requires, err := h.selectors.Parse(effective.Requires)
 	if err != nil {
 		return "" // the schedule's warnings report an invalid template
 	}

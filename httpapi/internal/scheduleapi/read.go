@@ -110,7 +110,7 @@ func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
 			break
 		}
 		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, isFailing, now, withWarnings))
-		size += viewOverheadBytes + h.withTypeDefaults(row).Msgsize() - emptyScheduleSize
+		size += viewOverheadBytes + row.Msgsize() - row.Template.Msgsize() + h.effectiveTemplate(row).Msgsize() - emptyScheduleSize
 	}
 	return &list, nil
 }

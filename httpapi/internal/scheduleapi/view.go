@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
@@ -30,20 +31,24 @@ func scheduleState(row *model.Schedule) string {
 	return "active"
 }
 
-// withTypeDefaults returns a copy of the schedule in which the job type's current defaults have
-// been applied to the job template. The template then shows the values that the schedule's next job
-// would get.
-func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
-	effective := *row
-	defaults := h.Machine.TypeDefaults(row.Namespace, row.Template.Type)
-	effective.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
-	if row.Template.OmittedFields&model.FieldFairness != 0 {
-		effective.Template.FairnessKeyFrom = ""
-		if defaults != nil {
-			effective.Template.FairnessKeyFrom = defaults.FairnessKeyFrom
+// effectiveTemplate returns the template of a schedule with the options that its next job would get. It uses the
+// task's current declaration, which may be newer than the schedule's latest tick.
+func (h *Handler) effectiveTemplate(row *model.Schedule) *model.Template {
+	current := h.Admitter.WithCurrentTask(row.Namespace, &row.ScheduleSpec)
+	return current.Template.Effective(h.Machine.TypeDefaults(row.Namespace, row.Template.Type))
+}
+
+// inheritedNames returns api.Schedule.Inherited. Metadata and resources are merged, so they count only if the
+// schedule has none of its own.
+func inheritedNames(own, effective *model.Template) []string {
+	names := submission.DefaultFieldNames(own.InheritedFields())
+	for _, name := range effective.FromTask.Names() {
+		isMerged := name == "metadata" && len(own.Metadata) > 0 || name == "resources" && len(own.Resources) > 0
+		if !isMerged && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
-	return &effective
+	return names
 }
 
 // scheduleView returns the API representation of a schedule. If withWarnings is set, it includes the result
@@ -51,18 +56,20 @@ func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 func (h *Handler) scheduleView(
 	principal access.Principal, row *model.Schedule, isFailing failingTest, now job.Time, withWarnings bool,
 ) *api.Schedule {
-	effective := h.withTypeDefaults(row)
-	effective.Pauses = row.PausesAt(now)
+	template := h.effectiveTemplate(row)
+	shown := *row
+	shown.Template = *template
+	shown.Pauses = row.PausesAt(now)
 	view := &api.Schedule{
-		Schedule: *effective.Public(),
+		Schedule: *shown.Public(),
 		State:    scheduleState(row),
 		NextAt:   row.Next,
 		Overdue:  health.IsOverdue(h.Machine, row, now),
 	}
-	view.Inherited = submission.DefaultFieldNames(row.Template.InheritedFields())
+	view.Inherited = inheritedNames(&row.Template, template)
 	view.Failing = isFailing(row)
 	view.Command = textutil.Truncate(commandOf(row), job.MaxDescriptionBytes)
-	view.Host = h.hostOf(effective)
+	view.Host = h.hostOf(template)
 	for _, result := range row.OutcomesOrZero().Recent {
 		view.LastDuration = cmp.Or(view.LastDuration, result.Duration)
 	}
@@ -77,7 +84,7 @@ func (h *Handler) scheduleView(
 	view.Summary = rule.Describe()
 	view.NextAt = nextUnpausedTick(row, rule)
 	if withWarnings {
-		view.Warnings, view.Rejection = h.scheduleWarnings(principal, rule, effective, now)
+		view.Warnings, view.Rejection = h.scheduleWarnings(principal, rule, row, now)
 	}
 	return view
 }
@@ -116,8 +123,9 @@ func (h *Handler) scheduleWarnings(
 		return warnings, rejection
 	}
 
-	warnings = append(warnings, h.agentWarnings(principal, schedule)...)
-	warnings = append(warnings, h.outdatedJobWarnings(schedule)...)
+	next := &h.effectiveTemplate(schedule).Spec
+	warnings = append(warnings, h.agentWarnings(principal, schedule, next)...)
+	warnings = append(warnings, h.outdatedJobWarnings(schedule, next)...)
 
 	ignored, problems := h.templateProblems(schedule, now)
 	if ignored != 0 {
@@ -154,7 +162,7 @@ func (h *Handler) templateProblems(schedule *model.Schedule, now job.Time) (igno
 // outdatedJobWarnings warns if ticks are blocked by a job that still waits for the agents that the
 // schedule selected before an edit. Such agents may not exist. An edit cannot replace every job, such
 // as one that has already had an attempt.
-func (h *Handler) outdatedJobWarnings(schedule *model.Schedule) []string {
+func (h *Handler) outdatedJobWarnings(schedule *model.Schedule, next *model.Spec) []string {
 	blocksTicks := schedule.Overlap == job.OverlapSkip || schedule.Overlap == job.OverlapQueueOne
 	if !blocksTicks || len(schedule.OpenJobs) == 0 {
 		return nil
@@ -164,7 +172,7 @@ func (h *Handler) outdatedJobWarnings(schedule *model.Schedule) []string {
 	if err != nil || j.State != job.Pending {
 		return nil
 	}
-	isCurrent := j.Requires == schedule.Template.Requires && j.Type == schedule.Template.Type && j.Queue == schedule.Template.Queue
+	isCurrent := j.Requires == next.Requires && j.Type == next.Type && j.Queue == next.Queue
 	if isCurrent {
 		return nil
 	}
@@ -173,12 +181,12 @@ func (h *Handler) outdatedJobWarnings(schedule *model.Schedule) []string {
 }
 
 // agentWarnings warns if no agent can run the schedule's jobs, without the details that principal may not view.
-func (h *Handler) agentWarnings(principal access.Principal, schedule *model.Schedule) []string {
+func (h *Handler) agentWarnings(principal access.Principal, schedule *model.Schedule, next *model.Spec) []string {
 	viewsAgents := principal.CanViewAgents(schedule.Namespace)
-	text := scheduler.ExplainMissingHandler(h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec)
+	text := scheduler.ExplainMissingHandler(h.Machine.Agents(), schedule.Namespace, next)
 	switch {
 	case text == "":
-		return append(h.selectorWarnings(viewsAgents, schedule), h.resourceWarnings(viewsAgents, schedule)...)
+		return append(h.selectorWarnings(viewsAgents, schedule, next), h.resourceWarnings(viewsAgents, schedule, next)...)
 	case viewsAgents:
 		return []string{text}
 	}
@@ -186,13 +194,13 @@ func (h *Handler) agentWarnings(principal access.Principal, schedule *model.Sche
 }
 
 // resourceWarnings warns if no connected agent has the resources that the schedule's jobs need.
-func (h *Handler) resourceWarnings(viewsAgents bool, schedule *model.Schedule) []string {
+func (h *Handler) resourceWarnings(viewsAgents bool, schedule *model.Schedule, next *model.Spec) []string {
 	isPreview := schedule.Rev == 0
-	if len(schedule.Template.Resources) == 0 || isPreview && !viewsAgents {
+	if len(next.Resources) == 0 || isPreview && !viewsAgents {
 		return nil
 	}
 
-	text := scheduler.ExplainExceededResources(h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec)
+	text := scheduler.ExplainExceededResources(h.Machine.Agents(), schedule.Namespace, next)
 	switch {
 	case text == "":
 		return nil
@@ -203,19 +211,19 @@ func (h *Handler) resourceWarnings(viewsAgents bool, schedule *model.Schedule) [
 }
 
 // selectorWarnings warns if no connected agent matches the selector of the schedule's jobs.
-func (h *Handler) selectorWarnings(viewsAgents bool, schedule *model.Schedule) []string {
+func (h *Handler) selectorWarnings(viewsAgents bool, schedule *model.Schedule, next *model.Spec) []string {
 	isPreview := schedule.Rev == 0 // the schedule has not been saved
 	// A client that may not view agents could discover their labels by previewing one selector after another.
-	if schedule.Template.Requires == "" || isPreview && !viewsAgents {
+	if next.Requires == "" || isPreview && !viewsAgents {
 		return nil
 	}
-	requires, err := h.selectors.Parse(schedule.Template.Requires)
+	requires, err := h.selectors.Parse(next.Requires)
 	if err != nil {
 		return nil // another warning reports the invalid template
 	}
 
 	text := scheduler.ExplainUnmatchedSelector(
-		context.Background(), h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec, requires)
+		context.Background(), h.Machine.Agents(), schedule.Namespace, next, requires)
 	switch {
 	case text == "":
 		return nil

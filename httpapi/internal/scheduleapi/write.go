@@ -65,7 +65,7 @@ func (h *Handler) putSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDefin
 		return nil, err
 	}
 	return h.setSchedule(x, func(old *model.Schedule) (*model.ScheduleSpec, error) {
-		// A body that derives from a response shows the job type's defaults as if they were set; see decodeEdit.
+		// A body that derives from a response shows inherited options as if they were set; see decodeEdit.
 		wasRead := x.BodyWasFetched || x.Precondition.ExpectedRev != 0
 		if wasRead && old != nil {
 			return h.decodeEdit(x, old, body.RawJSON)

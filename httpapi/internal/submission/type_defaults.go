@@ -39,16 +39,6 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	return defaults
 }
 
-// DefaultFieldsWhere returns the fields that can have a default and whose JSON name satisfies the condition.
-func DefaultFieldsWhere(condition func(name string) bool) (fields model.FieldSet) {
-	for _, f := range typeDefaultFields {
-		if condition(f.Name) {
-			fields |= f.typeDefaultBit
-		}
-	}
-	return fields
-}
-
 // DefaultFieldNames returns the JSON names of those of the fields for which a job type can set a default.
 func DefaultFieldNames(fields model.FieldSet) (names []string) {
 	for _, f := range typeDefaultFields {

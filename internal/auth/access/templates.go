@@ -33,6 +33,5 @@ func ScheduleTarget(namespace string, s *model.ScheduleSpec, d *job.Defaults) Ta
 	if s.Workflow != "" {
 		return Target{Namespace: namespace, Workflow: s.Workflow}
 	}
-	spec := model.TemplateSpecWithDefaults(s.Template.WithTask(d), d)
-	return JobTarget(namespace, &spec)
+	return JobTarget(namespace, &s.Template.Effective(d).Spec)
 }

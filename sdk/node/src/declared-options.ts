@@ -50,7 +50,7 @@ const optionBits: Record<Option, number> = {
 	debounce: 524288,
 	collect: 1048576,
 	resources: 4194304,
-	delay: 0, // too late for a job that has been dispatched
+	delay: 0, // the leader takes it from the hello
 };
 
 /** The options that an agent supplies for one job type. */

@@ -167,3 +167,17 @@ it("does not start an agent whose declarations are too large", async () => {
 	}
 	await assert.rejects(agent.run({ handleSignals: false }), /the options of all tasks/);
 });
+
+it("changes nothing when a fetched resource is saved", async () => {
+	const template = { type: "sync", payload: { customer: 9 }, timeout: "90s" };
+	await client.schedules.put("nightly", { expressions: "@yearly", template });
+	const fetched = await client.schedules.get("nightly");
+	assert.deepEqual([fetched.template?.priority, fetched.inherited?.includes("delay")], [9, true]);
+	assert.equal((await client.schedules.put("nightly", fetched)).revision, fetched.revision);
+
+	const edited = await client.schedules.put("nightly", { ...fetched, description: "yearly" });
+	assert.deepEqual([edited.template, edited.inherited], [fetched.template, fetched.inherited]);
+
+	const { version } = await client.workflows.put("flow", "{workflow: flow, steps: [{job: sync}]}");
+	assert.equal((await client.workflows.put("flow", (await client.workflows.get("flow")).source!)).version, version);
+});

@@ -249,3 +249,35 @@ export async function the_type_page_and_the_preview_show_declared_options(t) {
   await preview.getByText("intl declared by the task").waitFor();
   leave();
 }
+
+/** @param {Tools} t */
+export async function a_task_is_listed_and_suggested_before_its_first_job(t) {
+  const { page, api, visit } = t;
+  const leave = await connectAgent(t, "letter", () => {}, { queue: "intl" });
+  await until(async () => (await api("GET", "/v1/types")).types.length);
+
+  await visit("types");
+  await page.getByRole("link", { name: "letter" }).waitFor();
+  await visit("jobs/new?type=let");
+  await page.locator('option[value="letter"]').waitFor({ state: "attached" });
+  leave();
+}
+
+/** @param {Tools} t */
+export async function a_saved_schedule_still_inherits_the_options_of_its_task(t) {
+  const { page, api, visit, expectText } = t;
+  const leave = await connectAgent(t, "letter", () => {}, { queue: "intl", unique: true, delay: "1h" });
+  await until(async () => (await api("GET", "/v1/types")).types.length);
+  const before = await api("PUT", "/v1/schedules/letters", { expressions: "@yearly", template: { type: "letter" } });
+
+  await visit("schedules/letters/edit");
+  await page.getByLabel("Description").fill("yearly");
+  await page.getByRole("button", { name: "Save" }).click();
+  await expectText("Schedule letters saved");
+  const after = await api("GET", "/v1/schedules/letters");
+  assert.deepEqual(
+    [after.template.queue, after.template, after.inherited],
+    ["intl", before.template, before.inherited],
+  );
+  leave();
+}

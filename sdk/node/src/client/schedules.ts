@@ -60,6 +60,16 @@ function withoutStatus(definition: object): object {
 	return Object.fromEntries(Object.entries(definition).filter(([name]) => !scheduleStatusFields.has(name)));
 }
 
+/**
+ * Encodes a definition for a PUT request. A fetched schedule keeps its revision, by which the node recognizes that the
+ * template shows inherited options.
+ */
+function definitionBody(definition: object): string {
+	const body = requestBody("ScheduleDefinition", withoutStatus(definition));
+	const revision = "revision" in definition ? definition.revision : undefined;
+	return revision === undefined || body === "{}" ? body : `{"revision":${Number(revision)},${body.slice(1)}`;
+}
+
 /** Recurring jobs and workflows. Available as `client.schedules`. */
 export class Schedules {
 	readonly #api: API;
@@ -70,9 +80,7 @@ export class Schedules {
 
 	/** Creates or replaces a schedule. The definition can be a fetched schedule. Sending it unchanged has no effect. */
 	async put(name: string, definition: ScheduleDefinition, options: PutOptions = {}): Promise<Schedule> {
-		return this.#api.upsert("PUT", path(name), options, {
-			body: requestBody("ScheduleDefinition", withoutStatus(definition)),
-		});
+		return this.#api.upsert("PUT", path(name), options, { body: definitionBody(definition) });
 	}
 
 	/** Changes part of a definition. The fields listed in `replace` are replaced instead of merged. */
