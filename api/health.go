@@ -55,6 +55,7 @@ const (
 	ConditionJobsHeld              = "jobs_held"
 	ConditionJobsDeadlocked        = "jobs_deadlocked"
 	ConditionLockStalled           = "lock_stalled"
+	ConditionOrderingKeyBlocked    = "ordering_key_blocked"
 	ConditionSagaUndecided         = "saga_undecided"
 	ConditionCompensationFailed    = "compensation_failed"
 	ConditionJobsAwaitingLease     = "jobs_awaiting_lease"

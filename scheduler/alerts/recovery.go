@@ -139,6 +139,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return "no jobs are waiting for each other's concurrency limits"
 	case api.ConditionLockStalled:
 		return "no jobs are waiting for a stalled lock"
+	case api.ConditionOrderingKeyBlocked:
+		return "no jobs are waiting behind a job that keeps failing"
 	case api.ConditionSagaUndecided, api.ConditionCompensationFailed:
 		return "the jobs were retried, rolled back or deleted"
 	case api.ConditionAgentIDInUse:

@@ -69,6 +69,7 @@ type Checker struct {
 	workflowVerdicts map[model.Key]workflowVerdict
 	round            uint64                   // counts the calls of checkOpenWork
 	costByNamespace  map[string]time.Duration // how long the latest checks took
+	keyBlockers      map[string][]job.ID      // by namespace; see findKeyBlockers
 	// releasable is nil until the current check of the namespaces has read the jobs.
 	releasable *[]query.ReleasableJobs
 	// owedRollbacks is cached in the same way.
@@ -78,6 +79,7 @@ type Checker struct {
 // New returns a Checker. Its reports have the status unknown unless Run is running.
 func New(cfg Config) *Checker {
 	return &Checker{
+		keyBlockers:      map[string][]job.ID{},
 		cfg:              cfg,
 		gaps:             gapCache{},
 		openWork:         map[string]map[job.ID]openWork{},

@@ -40,6 +40,7 @@ var subjectsByKind = map[string][]string{
 	api.ConditionTriggerFailed:         {"workflow"},
 	api.ConditionJobsHeld:              {"queue", "type"},
 	api.ConditionJobsAwaitingLease:     {"queue", "type"},
+	api.ConditionOrderingKeyBlocked:    {"queue", "type"},
 	api.ConditionSagaUndecided:         {"queue", "type"},
 	api.ConditionCompensationFailed:    {"queue", "type"},
 	api.ConditionScheduleFailing:       allSubjects,

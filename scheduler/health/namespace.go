@@ -52,6 +52,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionJobsHung}, (*Checker).checkHungJobs},
 	{[]string{api.ConditionJobsHeld, api.ConditionJobsAwaitingLease}, (*Checker).checkReleasableJobs},
 	{[]string{api.ConditionSagaUndecided, api.ConditionCompensationFailed}, (*Checker).checkOwedRollbacks},
+	{[]string{api.ConditionOrderingKeyBlocked}, (*Checker).checkBlockedKeys},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
 	{[]string{api.ConditionDefinitionUnsafe}, (*Checker).checkDefinitions},
 }

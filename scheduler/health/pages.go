@@ -36,7 +36,7 @@ func Page(c *api.Condition) string {
 		return incidentPage(c, "runs", filter)
 	case api.ConditionSagaUndecided, api.ConditionCompensationFailed:
 		return listPage(c, "jobs", "state=failed"+jobTerms+term("error_kind", c.Kind))
-	case api.ConditionJobsDeadlocked, api.ConditionLockStalled:
+	case api.ConditionJobsDeadlocked, api.ConditionLockStalled, api.ConditionOrderingKeyBlocked:
 		return itemPage(c, "jobs", c.Job.String())
 	case api.ConditionApprovalsPending:
 		if c.Run == 0 {

@@ -40,6 +40,7 @@ var summaryTexts = map[string]struct {
 	api.ConditionJobsHung:              {"$jobs of $type in $queue may be hung", job.ActionListJobs.Action().With("state", "running")},
 	api.ConditionJobsHeld:              {"$jobs of $type in $queue are held", job.ActionListJobs.Action().With("state", "scheduled,running")},
 	api.ConditionJobsAwaitingLease:     {"$jobs of $type in $queue wait for the leases of lost agents", job.ActionListJobs.Action().With("state", "dispatched,running")},
+	api.ConditionOrderingKeyBlocked:    {"$jobs of $type in $queue keep failing, and block their ordering keys", job.ActionListRetryingJobs.Action()},
 	api.ConditionSagaUndecided:         {"$jobs of $type in $queue have undecided sagas", job.ActionListDeadLetters.Action()},
 	api.ConditionCompensationFailed:    {"$jobs of $type in $queue have failed compensations", job.ActionListDeadLetters.Action()},
 	api.ConditionDeliveryFailing:       {"Alerts have $problems", job.ActionListAlerts.Action()},
