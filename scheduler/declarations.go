@@ -52,6 +52,8 @@ type declarationDocument struct {
 	census.Document
 	identity string
 	usedAt   time.Duration
+	// delayedTasks is nil until missedDelay needs it.
+	delayedTasks map[string]job.JSON
 }
 
 func newDeclarationState() declarationState {

@@ -1,7 +1,10 @@
 package scheduler
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -18,7 +22,8 @@ import (
 
 // A dispatch lists the options that nobody has set. If the agent's task declares any of them, the agent hands the
 // job back with their values instead of starting it. They can change the job's queue and limits, which decide its
-// dispatch, so the job is queued again.
+// dispatch, so the job is queued again. No agent hands a job back for a delay, so if the task declares one, the leader
+// takes the options from the agent's hello, and sends no dispatch.
 
 // maxRefusalBytes limits the error of a job whose task declares an invalid option.
 const maxRefusalBytes = 1000
@@ -31,6 +36,33 @@ type handBack struct {
 	capabilities  []job.Capability
 	options       job.JSON
 	graceEnd      job.Time // declarationState.upgradeGraceEnd
+}
+
+// missedDelay returns the options that an agent declares for a job's task, if they have a delay that the job has
+// yet to take. Otherwise, it returns nil.
+func (d *declarationState) missedDelay(a *agent, j *model.Job) job.JSON {
+	document := d.documents[a.program.Digest]
+	if j.Unset&model.OptionDelay == 0 || document == nil || j.OpenOptions()&model.OptionDelay == 0 {
+		return nil
+	}
+	if document.delayedTasks == nil {
+		document.delayedTasks = delayedTasksOf(document.Text)
+	}
+	return document.delayedTasks[j.Type]
+}
+
+// delayedTasksOf returns the options of each task in a hello's declarations that has a delay. It is never nil.
+func delayedTasksOf(declarations []byte) map[string]job.JSON {
+	tasks := map[string]job.JSON{}
+	if !bytes.Contains(declarations, []byte(`"delay"`)) || json.Unmarshal(declarations, &tasks) != nil {
+		return map[string]job.JSON{}
+	}
+
+	maps.DeleteFunc(tasks, func(_ string, options job.JSON) bool {
+		var task struct{ Delay any }
+		return json.Unmarshal(options, &task) != nil || task.Delay == nil
+	})
+	return tasks
 }
 
 // queueHandBack passes a handed-back job to handBackLoop, because admission evaluates expressions. The agent

@@ -58,7 +58,10 @@ const (
 	// DefaultFailureHandlerAttempts replaces DefaultMaxAttempts for a failure handler, which must
 	// often outlast the outage that caused the failure.
 	DefaultFailureHandlerAttempts = 25
-	MaxPriority                   = 9
+	// DefaultOrderedAttempts replaces DefaultMaxAttempts for a job with an ordering key, which later jobs
+	// overtake once it has failed. With the default backoff, these attempts last almost two hours.
+	DefaultOrderedAttempts = 20
+	MaxPriority            = 9
 	// MinLease is the shortest lease. It leaves time for a few heartbeats on a slow network.
 	MinLease = 2 * Second
 	// MaxAutomaticLease is the length up to which a lease grows, unless the job sets its own.

@@ -14,7 +14,7 @@ func (a *Admitter) orderEarlyJob(
 	j *model.Job, d HandBack, spec *model.Spec, declared *model.Template,
 ) (isOrdered bool, missedOrder string, _ *Rejection) {
 	// If the cluster cannot store the key, as when the memory for declarations is full, every job would fail.
-	stored := a.jobTypes.Declaration(model.DeclarationKey(j.Namespace, j.Type, j.Queue))
+	stored := a.declarationFor(model.DeclarationKey(j.Namespace, j.Type, j.Queue), j.Requires)
 	if stored == nil || stored.Options.Options()&model.OptionOrdering == 0 || d.ByPattern || d.InUpgrade {
 		return false, "", nil
 	}

@@ -33,6 +33,9 @@ type HandBack struct {
 // what a retry will do. The job must then fail with the new spec.
 func (a *Admitter) AdmitHandBack(j *model.Job, d HandBack) (_ *model.Spec, missedOrder string, _ *Rejection) {
 	unset := j.OpenOptions()
+	if j.RunAt != 0 { // an edit has set it
+		unset &^= model.OptionDelay
+	}
 	if typ := a.jobTypes.Type(model.KeyOf(j.Namespace, j.Type)); typ != nil && typ.Retention != nil {
 		unset &^= model.OptionRetention
 	}
@@ -41,7 +44,7 @@ func (a *Admitter) AdmitHandBack(j *model.Job, d HandBack) (_ *model.Spec, misse
 		return nil, "", newRejection(codeInvalidValue, fieldErrs)
 	}
 
-	taken := found &^ model.EarlyOptions
+	taken := found &^ (model.OptionOrdering | model.DeduplicationOptions)
 	spec := specWithDeclared(j, declared, taken)
 	if rejection := a.authorizeDeclared(j, spec, taken, d); rejection != nil {
 		return nil, "", rejection
@@ -64,6 +67,7 @@ func (a *Admitter) AdmitHandBack(j *model.Job, d HandBack) (_ *model.Spec, misse
 		}
 		if isOrdered {
 			taken |= model.OptionOrdering
+			raiseOrderedAttempts(d.routeOf(j), spec, unset&^found)
 		}
 	}
 	if a.jobTypes.SchemaVersion() >= gate.Declarations {
@@ -105,7 +109,7 @@ func specWithDeclared(j *model.Job, declared *model.Template, taken model.Option
 	if len(declared.Metadata) > 0 {
 		spec.Metadata = model.MergeLabels(declared.Metadata, spec.Metadata)
 	}
-	model.ResolveRelativeTimes(spec, j.CreatedAt, 0, declared.ExpiresIn)
+	model.ResolveRelativeTimes(spec, j.CreatedAt, declared.Delay, declared.ExpiresIn)
 	model.NormalizeSpec(spec)
 	return spec
 }

@@ -35,6 +35,8 @@ type routeRules struct {
 	optional model.OptionSet
 	// silent suppresses the job's warning about ignored options.
 	silent bool
+	// raisesAttempts gives a job with an ordering key job.DefaultOrderedAttempts.
+	raisesAttempts bool
 }
 
 const (
@@ -45,11 +47,11 @@ const (
 )
 
 var rulesByRoute = [...]routeRules{
-	Request:        {},
+	Request:        {raisesAttempts: true},
 	Tick:           {ignored: merging, optional: timing | keys},
 	Backfill:       {ignored: model.DeduplicationOptions, optional: timing | keys},
 	Step:           {ignored: model.DeduplicationOptions, optional: timing},
-	Callback:       {ignored: model.DeduplicationOptions, optional: timing},
+	Callback:       {ignored: model.DeduplicationOptions, optional: timing, raisesAttempts: true},
 	FailureHandler: {ignored: model.DeduplicationOptions, optional: timing},
 	AwaitedStep:    {ignored: model.DeduplicationOptions | model.OptionOrdering, optional: timing},
 	AwaitedChild:   {ignored: model.DeduplicationOptions}, // see Ancestors for the ordering key

@@ -27,7 +27,7 @@ func (a *Admitter) withCurrentTask(namespace string, typ *model.Type, t *model.T
 
 // taskShare returns nil if the declaration does not affect the job.
 func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Template) *model.TaskShare {
-	declaration := a.jobTypes.Declaration(t.DeclarationKey(namespace, typ.Defaults))
+	declaration := a.declarationFor(t.DeclarationKey(namespace, typ.Defaults), requiresOf(typ, t))
 	if declaration != nil && declaration.Options == nil {
 		return nil
 	}
@@ -41,6 +41,9 @@ func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Templat
 		left &^= model.OptionRetention
 	}
 	if declaration == nil {
+		if a.jobTypes.SchemaVersion() < gate.HandBackDelay {
+			left &^= model.OptionDelay
+		}
 		return &model.TaskShare{Early: left & model.EarlyOptions &^ rules.ignored}
 	}
 
@@ -55,6 +58,31 @@ func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Templat
 		share.Ignored = left & declared.Set & rules.ignored
 	}
 	return share
+}
+
+// declarationFor returns the declaration with a key, or nil. It also returns nil if the declaration requires another
+// value of a label than the job's selector does. It then belongs to another application with a task of the same name.
+func (a *Admitter) declarationFor(key model.Key, requires string) *model.Declaration {
+	declaration := a.jobTypes.Declaration(key)
+	if requires == "" || declaration == nil || declaration.Options == nil || declaration.Options.Values.Requires == requires {
+		return declaration
+	}
+
+	// An invalid selector is nil, and is reported later.
+	own, _ := a.CompileSelector(requires)
+	declared, _ := a.CompileSelector(declaration.Options.Values.Requires)
+	if own.Contradicts(declared) {
+		return nil
+	}
+	return declaration
+}
+
+// requiresOf returns the selector that t or its type sets.
+func requiresOf(typ *model.Type, t *model.Template) string {
+	if typ.Defaults != nil && t.OmittedFields&model.FieldRequires != 0 {
+		return typ.Defaults.Requires
+	}
+	return t.Requires
 }
 
 // WithCurrentTask returns a copy of a schedule's definition that has the options which its task declares now.

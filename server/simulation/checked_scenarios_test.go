@@ -29,7 +29,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"child-retries": {retryChildOfWaitingParent, retryChildOfCompletedParent, retryChildOfFailedParent, retryParentAfterItsChild, retryChildrenInBulk},
 	"declarations": {
 		failEarlyJobWithoutOrderingKey, warnEarlyJobWithoutUnique, keepBacklogRunning, repeatRequestAcrossDeployment,
-		followDeclarationInSchedule, deleteDeclaration,
+		followDeclarationInSchedule, deleteDeclaration, delayEarlyJob,
 	},
 	"declared-options":   {takeEveryOptionInSchedule, rejectDeclaredDuplicates, blockTickByDeclaredKey, rerouteToDeclaredTask, denyDeclaredFailureHandler},
 	"enrollments":        {changeEnrollmentByKey},
@@ -37,7 +37,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"jobs":               {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
 	"kept-keys":          {releaseKeptKeys, retryKeyKeeperOfSchedule, deleteScheduleDuringRollback},
 	"locks":              {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
-	"ordering":           {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
+	"ordering":           {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren, retryChildWithAnotherKey},
 	"output":             {replaceOutputFromStep, stopOutputAtRawBytes, replaceOutputTwice, evictOldOutput, deleteOutputAndLog, sendAfterResult, trimOutput},
 	"pauses":             {keepLongerPause, drainDuringTimedCordon},
 	"pins":               {retryPinnedJobFromFirstStep},

@@ -59,6 +59,23 @@ func warnEarlyJobWithoutUnique(s *scenarioRun) {
 	s.wantStarts("index")
 }
 
+// delayEarlyJob checks that a delay counts from the submission.
+func delayEarlyJob(s *scenarioRun) {
+	overdue := s.submit(jsonObject{"type": "erase"})
+	time.Sleep(30 * time.Second)
+	early := s.submit(jsonObject{"type": "erase"})
+	exempt := s.submit(jsonObject{"type": "erase", "without": []string{"delay"}})
+
+	s.deploy("erase", api.Submission{Type: "erase", Delay: 30 * time.Second})
+	s.wantState("completed", overdue, exempt)
+	s.want(early.path, jsonObject{"state": "scheduled", "attempts": nil, "warning": nil})
+	s.wantStarts("erase erase")
+
+	time.Sleep(30 * time.Second)
+	s.wantState("completed", early)
+	s.wantStarts("erase")
+}
+
 // keepBacklogRunning checks that jobs never fail for an ordering key if they are unmarked, or handled through a pattern.
 func keepBacklogRunning(s *scenarioRun) {
 	s.deploy("backlog-1", api.Submission{Type: "backlog"})

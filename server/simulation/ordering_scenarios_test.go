@@ -1,10 +1,14 @@
 package simulation
 
 import (
+	"context"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
 func changeOrderedJobs(s *scenarioRun) {
@@ -119,4 +123,23 @@ func rejectOrderedChildren(s *scenarioRun) {
 	ofRun := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"workflow": "outer"}}), once)
 	s.want(ofJob.path, jsonObject{"state": "failed", "error": containing("could deadlock")})
 	s.want(ofRun.path, jsonObject{"state": "failed", "error": containing("cannot have an ordering key")})
+}
+
+// retryChildWithAnotherKey checks that a child which keeps its key for a descendant stays in that key's list.
+func retryChildWithAnotherKey(s *scenarioRun) {
+	grandchild := scriptTask.With(s.addScript(scriptOf(blockFor(8 * time.Second))))
+	script := s.addScript(scriptOf(childStep("grandchild", grandchild)))
+	parent := s.submitScript(func(ctx context.Context, j *agent.Job[string]) error {
+		_, err := agent.Invoke(ctx, "child", scriptTask.With(script, task.OrderingKey("attempt-"+strconv.Itoa(j.Attempt))))
+		return err
+	})
+	child := s.child(parent, "child", 0)
+	s.submit(newTask("next"), jsonObject{"ordering_key": "attempt-1"})
+
+	s.cancel(child)
+	s.wantState("failed", parent)
+	s.post(parent.path+"/retry", nil)
+	s.want(child.path, jsonObject{"ordering_key": "attempt-1", "keeps_keys_for": nil})
+	time.Sleep(20 * time.Second)
+	s.wantStarts("next")
 }

@@ -1,6 +1,9 @@
 package selector
 
 import (
+	"slices"
+	"strings"
+
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"github.com/orrery-io/orrery/internal/model"
@@ -21,6 +24,15 @@ func (s *Selector) IndexKeys() []IndexKey {
 		return nil
 	}
 	return s.indexKeys
+}
+
+// Contradicts reports whether two selectors, which may be nil, require different values of one label, as app=shop and
+// app=billing do. It compares no other kinds of terms.
+func (s *Selector) Contradicts(other *Selector) bool {
+	return slices.ContainsFunc(s.IndexKeys(), func(own IndexKey) bool {
+		differs := func(k IndexKey) bool { return k.Field == own.Field && k.Value != own.Value }
+		return strings.HasPrefix(own.Field, labelPrefix) && slices.ContainsFunc(other.IndexKeys(), differs)
+	})
 }
 
 // EachIndexKey calls f for each index key of an agent.

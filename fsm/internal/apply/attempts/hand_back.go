@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -45,6 +46,10 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 	default:
 		takeSpec(j, c.Spec)
 		j.State = job.Pending
+		if a.SchemaVersion >= gate.HandBackDelay && j.RunAt != old.RunAt && j.RunAt > a.LeaderClock {
+			j.State = job.Scheduled
+			j.ReadyAt = j.RunAt
+		}
 	}
 	if j.State.Terminal() {
 		j.FinishedAt = a.Now

@@ -23,7 +23,7 @@ public sealed record JobOptions
     /// <summary>The time limit of each attempt. By default, there is none.</summary>
     public TimeSpan? Timeout { get; init; }
 
-    /// <summary>From 1 to 100, including the first attempt. The default is 5.</summary>
+    /// <summary>From 1 to 100, including the first attempt. The default is 5, or 20 with an ordering key.</summary>
     public int? MaxAttempts { get; init; }
 
     /// <summary>The backoff between attempts.</summary>
