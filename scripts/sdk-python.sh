@@ -95,7 +95,7 @@ install_bound() {
 at_bound() { PATH=$tmp/$1/bin:$PATH run "$2"; }
 
 # Files that finish faster than pytest starts share a process.
-unit_tests=test_deferred_annotations,test_imports,test_log,test_loops,test_retry_cases,test_sentry_masking,test_submission,test_testing,test_transport,test_units
+unit_tests=test_default_arguments,test_deferred_annotations,test_imports,test_log,test_loops,test_retry_cases,test_sentry_masking,test_submission,test_testing,test_transport,test_units
 
 # Each of these suites runs many processes against deadlines, so they must not overlap.
 protocol_suites=("run test_conformance" "connection_faults "{sync,async} random_handlers)

@@ -119,7 +119,7 @@ export function declaredOptions(defaults: Options): DeclaredOptions {
 	return { mask: names.reduce((mask, name) => mask | optionBits[name], 0), values: JSON.parse(body) };
 }
 
-/** Returns the options that a dispatch lacks. An older leader would reject the names that it does not know. */
+/** Returns the options that a dispatch lacks. */
 export function unsetValues({ values }: DeclaredOptions, unset: number): Record<string, unknown> {
 	return Object.fromEntries(Object.entries(values).filter(([name]) => bitsByAPIName.get(name)! & unset));
 }

@@ -76,7 +76,7 @@ class Declaration(NamedTuple):
     options: dict[str, Any]  # as in a request body
 
     def values_for(self, unset: int) -> dict[str, Any]:
-        """Returns the options that a dispatch lacks. An older leader would reject the names that it does not know."""
+        """Returns the options that a dispatch lacks."""
         return {name: value for name, value in self.options.items() if BITS[name] & unset}
 
 
