@@ -119,7 +119,7 @@ func (a *Ancestors) SettleOrderingKey(route Route, spec *model.Spec) *job.Error 
 		return job.Errorf(job.Invalid, "invalid_child",
 			"%s has the ordering key %q, and could deadlock, because job %d awaits it and has %s",
 			spec.Type, spec.OrderingKey, a.nearestHolder, a.held).
-			WithHint(`remove the child's key, with "without": ["ordering_key"] if its task declares it, or start the job with detach`)
+			WithHint(`use detach, or remove the key, with "without": ["ordering_key"] if its task declares it`)
 	}
 	return nil
 }

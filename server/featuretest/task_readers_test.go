@@ -18,7 +18,6 @@ import (
 
 func TestJobTakesNothingFromAnotherApplication(t *testing.T) {
 	runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
-		d.raw.want(http.MethodPut, "/v1/secrets/shop", `{"value":"not a real secret"}`, http.StatusCreated, "")
 		d.deploy("shop", api.Submission{Type: "cleanup", Requires: "app=shop", Priority: new(9), Secrets: []string{"shop"}, OrderingKey: "shop"})
 		for requires, isShop := range map[string]bool{
 			"": true, "app=shop,zone=a": true, "zone=a": true, "app!=billing": true, "app=shop|billing": true, "id=other": true,

@@ -119,7 +119,7 @@ func rejectOrderedChildren(s *scenarioRun) {
 	s.putWorkflow("outer", jsonObject{"workflow": "inner"})
 
 	once := jsonObject{"max_attempts": 1}
-	ofJob := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"type": "task.child"}}), once, jsonObject{"ordering_key": "other"})
+	ofJob := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"type": "task.child"}}), once, jsonObject{"ordering_key": "parent"})
 	ofRun := s.submit(newProgram(jsonObject{"name": "child", "invoke": jsonObject{"workflow": "outer"}}), once)
 	s.want(ofJob.path, jsonObject{"state": "failed", "error": containing("could deadlock")})
 	s.want(ofRun.path, jsonObject{"state": "failed", "error": containing("cannot have an ordering key")})
