@@ -165,7 +165,7 @@ def test_keys_need_named_arguments(options: Any) -> None:
         declare(functools.wraps(plain)(lambda key: plain(key))).submission(ID)
     assert declare(functools.cache(plain)).submission(id=ID).payload == {"id": str(ID)}
     assert declare(functools.cache(plain)).submission(ID, 2).payload == {"id": str(ID), "size": 2}
-    assert declare(inject_first(untyped_first)).submission(ID).payload == {"id": str(ID)}
+    assert declare(inject_first(untyped_first)).submission(ID).payload == {"id": str(ID), "size": 1}
 
 
 def test_mistakes_are_rejected_at_the_call() -> None:

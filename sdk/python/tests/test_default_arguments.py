@@ -1,3 +1,4 @@
+# mypy: ignore-errors
 """Checks that the keys of a task see the arguments that a caller omits."""
 
 import enum

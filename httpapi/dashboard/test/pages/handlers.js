@@ -257,7 +257,7 @@ export async function a_task_is_listed_and_suggested_before_its_first_job(t) {
   await until(async () => (await api("GET", "/v1/types")).types.length);
 
   await visit("types");
-  await page.getByRole("link", { name: "letter" }).waitFor();
+  await page.getByRole("link", { name: "letter", exact: true }).waitFor();
   await visit("jobs/new?type=let");
   await page.locator('option[value="letter"]').waitFor({ state: "attached" });
   leave();
