@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/task"
@@ -23,7 +24,7 @@ func TestUpgradeScenario(t *testing.T) {
 var upgradeScenarios = map[int][]func(*scenarioRun) func(){
 	1: {upgradeOrderedJob, upgradeLimitedJob, upgradeTemplates, upgradeFailedChild, upgradeEditedJob, upgradeSleepingJob},
 	2: {upgradeDeclaredTask, upgradeKeptOutput, upgradeLockHolder, upgradeRateLimitedJob},
-	3: {upgradeSagas},
+	3: {upgradeSagas, upgradeEarlyJob},
 }
 
 // runUpgradeScenario creates work under the given cluster version, and finishes it under the newest one.
@@ -209,5 +210,19 @@ func upgradeRateLimitedJob(s *scenarioRun) func() {
 		s.post(limited.path+"/signals/go", nil)
 		s.wantState("pending", limited)
 		s.cancel(limited)
+	}
+}
+
+// upgradeEarlyJob checks that only a job from after the upgrade takes its task's delay from a hand-back.
+func upgradeEarlyJob(s *scenarioRun) func() {
+	old := s.submit(jsonObject{"type": "erase"})
+
+	return func() {
+		early := s.submit(jsonObject{"type": "erase"})
+		s.deploy("erase", api.Submission{Type: "erase", Delay: time.Hour})
+		s.wantState("completed", old)
+		s.wantState("scheduled", early)
+		s.wantStarts("erase")
+		s.cancel(early)
 	}
 }

@@ -417,7 +417,7 @@ export interface components {
             lease?: Duration;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow or a waiting parent creates it, and 1 for an exec job without a retry policy.
              */
             maxAttempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -536,7 +536,7 @@ export interface components {
             lease?: Duration;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow or a waiting parent creates it, and 1 for an exec job without a retry policy.
              */
             maxAttempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */

@@ -206,7 +206,8 @@ class ScheduleTemplate(TypedDict, total=False):
     with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. The default is 5, or 1 for an exec job without a retry policy."""
+    most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow
+    or a waiting parent creates it, and 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str]
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str
@@ -372,7 +373,8 @@ class JobOptions(TypedDict, total=False):
     with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int | None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. The default is 5, or 1 for an exec job without a retry policy."""
+    most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow
+    or a waiting parent creates it, and 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str] | None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None
@@ -464,7 +466,8 @@ class SubmissionOptions:
     with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int | None = None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. The default is 5, or 1 for an exec job without a retry policy."""
+    most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow
+    or a waiting parent creates it, and 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str] | None = None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None = None

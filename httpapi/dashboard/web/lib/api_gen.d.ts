@@ -5112,7 +5112,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: number;
-            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. */
+            /** @description Names the fields of the template that the schedule does not set. They show the current defaults of the job type, or the options of its task. */
             inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;
@@ -5540,7 +5540,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow or a waiting parent creates it, and 1 for an exec job without a retry policy.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -5626,7 +5626,7 @@ export interface components {
             fairness_key_from?: string | null;
             /** @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m. */
             lease?: string | null;
-            /** @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy. */
+            /** @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow or a waiting parent creates it, and 1 for an exec job without a retry policy. */
             max_attempts?: number | null;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
             metadata?: {
@@ -6183,7 +6183,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow or a waiting parent creates it, and 1 for an exec job without a retry policy.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -6358,7 +6358,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow or a waiting parent creates it, and 1 for an exec job without a retry policy.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */

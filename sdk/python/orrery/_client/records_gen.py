@@ -1520,7 +1520,8 @@ class Schedule(Record):
     id: int
     """The schedule's ID. IDs increase in creation order."""
     inherited: list[str]
-    """Names the fields of the template that the schedule does not set. They show the current defaults."""
+    """Names the fields of the template that the schedule does not set. They show the current defaults of
+    the job type, or the options of its task."""
     input: Any
     """The input for each run of the workflow."""
     jitter: timedelta | None
@@ -1845,7 +1846,8 @@ class Template(Record):
     with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. The default is 5, or 1 for an exec job without a retry policy."""
+    most once. The default is 5. It is 20 for a job with an ordering key, unless a schedule, a workflow
+    or a waiting parent creates it, and 1 for an exec job without a retry policy."""
     metadata: dict[str, str]
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None
