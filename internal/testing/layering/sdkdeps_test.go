@@ -12,12 +12,15 @@ var sdkModules = map[string][]string{
 	"api":               {},
 	"internal/shared":   clientLibraries,
 	"sdk/go":            agentLibraries,
-	"sdk/go/otelorrery": slices.Concat(agentLibraries, []string{"github.com/go-logr", "go.opentelemetry.io/otel"}),
+	"sdk/go/otelorrery": slices.Concat(agentLibraries, tracingLibraries),
 }
 
 var (
 	clientLibraries = []string{"github.com/philhofer/fwd", "github.com/tinylib/msgp", "golang.org/x/text"}
 	agentLibraries  = slices.Concat(clientLibraries, []string{"github.com/coder/websocket"})
+
+	// tracingLibraries are the OpenTelemetry API and its own requirements.
+	tracingLibraries = []string{"github.com/cespare/xxhash/v2", "github.com/go-logr", "go.opentelemetry.io/auto/sdk", "go.opentelemetry.io/otel"}
 )
 
 func TestSDKModulesRequireFewLibraries(t *testing.T) {
