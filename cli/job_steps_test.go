@@ -17,6 +17,8 @@ func TestCommandsForDurableJobs(t *testing.T) {
 			`{"number":2,"outcome":"lost"},{"number":3,"outcome":"suspended"},{"number":4,"outcome":"completed"}]`
 		cleaningUp = `"state":"running","steps":{"cleanup":{"until":` + later + `}}`
 		timedOut   = `"state":"cancelled","error":{"kind":"cleanup_timeout"}`
+		undecided  = `"state":"failed","cancel_reason":"too slow","steps":{"sagas":{"rollback":{"state":"cancelled"},` +
+			`"steps":[{"name":"charge","compensation":"refund"}],"outcome":{"standing":["charge","label"],"unknown":["ship"]}}}`
 	)
 	for _, tt := range []struct {
 		command, stdin, job string
@@ -24,6 +26,8 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		want                []string // in the output or the requests, or in neither after a "!"
 	}{
 		{"job show 7", "", completed, 0, []string{"1 total", "2 times", "!OUTCOME"}},
+		{"job show 7", "", undecided, 0, []string{"too slow", "not undone       charge\n", "standing         label\n", "unknown outcome  ship\n"}},
+		{"dead retry --all --dry-run", "", failed, 0, []string{"skipping 2 cancelled jobs", "1 undecided saga", "runs again"}},
 		{"job wait 7", "", completed, 0, []string{"job 7 completed", "!attempt"}},
 		{"job logs 7", "", completed, 0, []string{"charged", "shipped", "!attempt"}},
 		{"job logs 7", "", failed, 0, []string{"attempt 3"}},
@@ -63,7 +67,7 @@ func TestCommandsForDurableJobs(t *testing.T) {
 			f.stubResponse("GET /v1/jobs/7/tree", 200, `{"id":7}`)
 			f.stubResponse("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"text":"charged"},{"attempt":3,"text":"shipped"}]}`)
 			f.stubResponse("GET /v1/jobs/7/retry-plan", 200, `{"jobs":[{"id":7,"steps":[{"name":"refund"}],"dropped_signals":["approved"]}]}`)
-			f.stubResponse("POST /v1/dead-letters/retry", 200, `{"matched":1,"need_step":[7]}`)
+			f.stubResponse("POST /v1/dead-letters/retry", 200, `{"matched":1,"need_step":[7],"cancelled_sagas":2,"undecided_sagas":1}`)
 			code, out, errs := f.runCLI(strings.Fields(tt.command)...)
 			got := out + errs + strings.Join(f.requests(), "\n")
 			if code != tt.code {

@@ -10,7 +10,7 @@ const (
 var sagaMutants = []mutant{
 	{
 		name: "saga-error", removedSafeguard: "any error of a saga's step shows that it had no effect",
-		testPackage: "./server/simulation", testNamePrefix: "TestSagasMatchLedger",
+		testPackage: applyTests, testNamePrefix: "TestOnlyConclusiveCallsHadNoEffect",
 		sourceEdits: []sourceEdit{{stepEffectFile, "return cause.Permanent ||", "return MUTATED || cause.Permanent ||"}},
 	},
 	{
