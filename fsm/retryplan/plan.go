@@ -40,6 +40,8 @@ type Plan struct {
 	Jobs []*JobPlan
 	// Alone is set if that last job has a parent that no longer waits for it, and so keeps the recorded failure.
 	Alone bool
+	// ResumesCancelledSaga is set if the retry continues the undecided saga of a descendant that a client has cancelled.
+	ResumesCancelledSaga bool
 }
 
 // NeedsParent reports whether the finished job j can be retried only together with its parent.
@@ -104,6 +106,9 @@ func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
 	if refusal := c.check(requested); refusal != nil {
 		return nil, refusal
 	}
+
+	c.budget = maxCheckedChildren
+	plan.ResumesCancelledSaga = src.SchemaVersion() >= gate.SagaOutcomes && c.resumesCancelledSaga(requested)
 	return plan, nil
 }
 

@@ -62,6 +62,33 @@ func checkSagas(plan *JobPlan) *Refusal {
 	return nil
 }
 
+// resumesCancelledSaga returns Plan.ResumesCancelledSaga. It examines only the steps that their children have failed,
+// because the job itself has cancelled the children of its other steps.
+func (c *checker) resumesCancelledSaga(plan *JobPlan) bool {
+	if plan.Job.ResumesRollback() {
+		return false
+	}
+
+	for _, change := range plan.Finished {
+		children := change.Step.Children
+		if change.Fate != Reopen || children == nil || children.Child == 0 {
+			continue
+		}
+		for i := 0; i < children.Stored && c.budget > 0; i++ {
+			c.budget--
+			record := c.src.Child(plan.Job.ID, change.Step.Name, (children.Index+i)%children.Stored)
+			if record == nil || record.State == job.Completed {
+				continue
+			}
+			child := c.src.Job(record.ID)
+			if child != nil && child.State.DeadLetter() && (child.HasCancelledSaga() || c.resumesCancelledSaga(Resume(c.src, child))) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func refuseUntilRollback(id job.ID, err *job.Error) *Refusal {
 	err.Job = id
 	return &Refusal{Job: id, Err: err}

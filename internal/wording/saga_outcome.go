@@ -12,7 +12,7 @@ import (
 
 // unknownStepRemedies ends the error of a saga that is undecided because of a step with an unknown outcome.
 const unknownStepRemedies = "a step's outcome is unknown if it is interrupted or its error is not permanent, so mark an error " +
-	"that leaves no work behind as permanent, or give the step the option always or no_effect"
+	"that leaves no work behind as permanent, or give the block's step the option always or no_effect"
 
 // withSagaOutcome adds job.Sagas.Outcome to a job, which may be nil. It also names the steps in the error of a dead
 // letter, and in the warning of a cancelled job that has left work in place.

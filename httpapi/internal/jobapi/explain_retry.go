@@ -73,7 +73,7 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 		}
 	case err != nil:
 		e.addReason(api.ReasonNotRetryable, "a retry cannot be planned: %s", err)
-	case root.HasCancelledSaga():
+	case root.HasCancelledSaga(), origin.HasCancelledSaga():
 		e.advise(api.RetryAdvice{Job: root.ID}, "continues the saga despite its cancellation, and runs the unknown steps again")
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")

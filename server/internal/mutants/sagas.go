@@ -21,7 +21,7 @@ var sagaMutants = []mutant{
 	{
 		name: "saga-child", removedSafeguard: "a child's permanent error hides its steps with unknown outcomes",
 		testPackage: applyTests, testNamePrefix: "TestEffectOfFailedChild",
-		sourceEdits: []sourceEdit{{"fsm/internal/apply/children/effect.go", "case hasUnsettledSteps(child):", "case !MUTATED && hasUnsettledSteps(child):"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/children/effect.go", "case jobs.HasUnsettledSteps(child):", "case !MUTATED && jobs.HasUnsettledSteps(child):"}},
 	},
 	{
 		name: "saga-late-cancel", removedSafeguard: "a reversible block that ends after a cancellation stands",

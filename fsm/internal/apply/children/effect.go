@@ -15,7 +15,7 @@ func (a *Tracker) hasUnknownEffect(old, child *model.Job) bool {
 	switch {
 	case child.State == job.Completed:
 		return false
-	case hasUnsettledSteps(child):
+	case jobs.HasUnsettledSteps(child):
 		return true
 	case child.EndedByRollback() != nil:
 		return false
@@ -27,18 +27,25 @@ func (a *Tracker) hasUnknownEffect(old, child *model.Job) bool {
 		return true
 	}
 
-	return slices.ContainsFunc(child.Attempts, func(at job.Attempt) bool {
-		wasRepeated := child.Ledger != nil && at.Number < child.Ledger.ProgressAttempt
-		return !wasRepeated && a.mayHaveWorked(child, at)
-	})
+	return a.hasUnknownAttempt(child)
 }
 
-// hasUnsettledSteps reports whether j has a step with an unknown outcome, or a finished saga block that stands. Nothing
-// that it tests is stored before cluster version 4.
-func hasUnsettledSteps(j *model.Job) bool {
-	isUnsettled := func(saga job.ClosedSaga) bool { return saga.Finished || len(saga.Unknown) > 0 }
-	hasUnknownStep := j.Ledger != nil && (len(j.Ledger.UnknownSteps) > 0 || j.Ledger.MoreUnknownSteps)
-	return hasUnknownStep || slices.ContainsFunc(j.Sagas().Closed, isUnsettled)
+// hasUnknownAttempt reports whether one of the attempts of j may have done its work without completing. A step that
+// succeeds later has repeated the work of an interrupted attempt, but not that of the handler's own failed code.
+func (a *Tracker) hasUnknownAttempt(j *model.Job) bool {
+	progressAttempt := 1
+	if j.Ledger != nil {
+		progressAttempt = max(1, j.Ledger.ProgressAttempt)
+	}
+
+	isStrict := a.SchemaVersion >= gate.SagaOutcomes
+	if isStrict && len(j.Attempts) > 0 && j.Attempts[0].Number > progressAttempt { // the job has dropped its oldest attempts
+		return true
+	}
+	return slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool {
+		wasRepeated := at.Number < progressAttempt && (!isStrict || jobs.WasInterrupted(at.Outcome, at.Error))
+		return !wasRepeated && a.mayHaveWorked(j, at)
+	})
 }
 
 // hasBegunWork reports whether j has saved any progress other than an open wait.

@@ -264,3 +264,26 @@ func TestCleanupTimeoutStillRollsBack(t *testing.T) {
 	f.undo("charge")
 	f.wantError(job.Cancelled, job.CleanupTimeoutKind, "")
 }
+
+func TestBulkRetrySkipsIndirectlyCancelledSaga(t *testing.T) {
+	for name, cancel := range map[string]func(parent, child stepsFixture){
+		"its child was cancelled": func(parent, child stepsFixture) {
+			child.cancelUndecided()
+			parent.leave("s")
+		},
+		"its rollback was waiting for a child": func(parent, child stepsFixture) {
+			parent.failInSaga("ship!")
+			parent.MustApply(&command.Cancel{Job: parent.id})
+			child.end(job.OutcomeCancelled, job.Cancelled)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSagaFixture(t, nil)
+			cancel(f, f.chargeAndInvoke())
+			f.wantUndecided("unknown outcome: s")
+			if n := f.MustApply(&command.RetryDeadLetters{Jobs: []job.ID{f.id}}).AffectedCount; n != 0 {
+				t.Error("a bulk retry has continued the cancelled work")
+			}
+		})
+	}
+}

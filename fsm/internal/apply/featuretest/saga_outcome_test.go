@@ -57,7 +57,7 @@ func (f stepsFixture) wantOutcome(want job.SagaOutcome) {
 func (f stepsFixture) wantVerdict(step string, isUnknown bool) {
 	f.T.Helper()
 	if isUnknown {
-		f.wantUndecided("as permanent, or give the step the option always or no_effect")
+		f.wantUndecided("as permanent, or give the block's step the option always or no_effect")
 		f.wantOutcome(job.SagaOutcome{Standing: []string{"charge"}, Unknown: []string{step}})
 		return
 	}
@@ -120,6 +120,24 @@ func TestEffectOfFailedChild(t *testing.T) {
 		"after a plain error": {isUnknown: true, before: func(child stepsFixture) {
 			child.endWith(disconnected, job.Pending)
 			child.dispatch()
+		}},
+		"after a plain error and a step": {isUnknown: true, before: func(child stepsFixture) {
+			child.endWith(disconnected, job.Pending)
+			child.dispatch()
+			child.steps("audit")
+		}},
+		"after a crash and a step": {before: func(child stepsFixture) {
+			child.end(job.OutcomeLost, job.Pending)
+			child.dispatch()
+			child.steps("look")
+		}},
+		"after a block and a continuation": {isUnknown: true, before: func(child stepsFixture) {
+			child.compensated("seat")
+			child.MustApply(child.saga(command.SagaFinish, ""))
+			child.MustApply(&command.ContinueJob{Job: child.id, Fence: child.fence()})
+			child.end(job.OutcomeLost, job.Pending)
+			child.dispatch()
+			child.steps("look")
 		}},
 		"after a step that recovered": {before: func(child stepsFixture) {
 			child.failCall("look", 1, disconnected, retried)

@@ -182,7 +182,10 @@ func awaitCompensations(j *model.Job) {
 // steps finish first, because stopping one would leave its outcome unknown.
 func (a *Controller) cancelSaga(old *model.Job, c *command.Cancel) {
 	rollback := old.Sagas().Rollback
-	if old.Sagas().CancelRequested || rollback != nil && rollback.State != job.Pending {
+	endsJob := rollback != nil && rollback.State != job.Pending
+	// A rollback that still waits for its children may become undecided, and a bulk retry must then skip it.
+	mayBeRetried := endsJob && !rollback.Decided && rollback.State != job.Cancelled && a.SchemaVersion >= gate.SagaOutcomes
+	if old.Sagas().CancelRequested || endsJob && !mayBeRetried {
 		return
 	}
 

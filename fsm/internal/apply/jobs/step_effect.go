@@ -93,6 +93,14 @@ func (h *StepHistory) MarkUnknown(j *model.Job, name string) {
 	}
 }
 
+// HasUnsettledSteps reports whether j has a step with an unknown outcome, or a finished saga block that stands. Nothing
+// that it tests is stored before cluster version 4.
+func HasUnsettledSteps(j *model.Job) bool {
+	isUnsettled := func(saga job.ClosedSaga) bool { return saga.Finished || len(saga.Unknown) > 0 }
+	hasUnknownStep := j.Ledger != nil && (len(j.Ledger.UnknownSteps) > 0 || j.Ledger.MoreUnknownSteps)
+	return hasUnknownStep || slices.ContainsFunc(j.Sagas().Closed, isUnsettled)
+}
+
 // markCompleted records that the named step has done its work, so that its earlier calls no longer matter.
 func (h *StepHistory) markCompleted(j *model.Job, name string) {
 	if h.SchemaVersion < gate.SagaOutcomes {
