@@ -51,6 +51,9 @@ func newHelperCase(tr *trial) (helperCase, bool) {
 	if want.killedCalls > 0 || want.cancelsRunningChild || *signalsPerJob && want.signalsChild {
 		return helperCase{}, false
 	}
+	if want.signalsParallelChild { // the clock could pass the times of the sibling's signals while its failure is withheld
+		return helperCase{}, false
+	}
 	for _, s := range want.steps {
 		if s.AfterCallOf != "" || s.AfterOutcomeOf != "" {
 			return helperCase{}, false

@@ -20,6 +20,10 @@ type prediction struct {
 	events []causedEvent
 	// signalsChild is set if one of the events is a signal for a child.
 	signalsChild bool
+	// signalsParallelChild is set if that child may have a sibling, whose failure is withheld until the child has ended.
+	signalsParallelChild bool
+	// branchDepth counts the enclosing all and gather statements.
+	branchDepth int
 	// cancelsRunningChild is set if the cancellation arrives while a child's function is running.
 	cancelsRunningChild bool
 	// steps holds the steps that the run starts.
@@ -208,6 +212,9 @@ func (j *referenceJob) concurrently() (end func()) {
 // all runs every branch to its end, because a failure does not interrupt its siblings.
 func (j *referenceJob) all(s *statement, suffix string, t *trace) (leftmost *failure) {
 	defer j.concurrently()()
+	j.prediction.branchDepth++
+	defer func() { j.prediction.branchDepth-- }()
+
 	initial := j.cancellation
 	var joined trace
 	done := 0
@@ -297,7 +304,10 @@ func (j *referenceJob) apply(e event, cause string, isInCall bool) {
 	}
 	if e.Signal != "" {
 		j.signals[e.Signal] = append(j.signals[e.Signal], cause)
-		j.prediction.signalsChild = j.prediction.signalsChild || j.parent != nil
+	}
+	if e.Signal != "" && j.parent != nil {
+		j.prediction.signalsChild = true
+		j.prediction.signalsParallelChild = j.prediction.signalsParallelChild || j.prediction.branchDepth > 0
 	}
 	if e.Cancel {
 		j.cancel(isInCall)

@@ -137,7 +137,8 @@ func (tr *trial) awaitChildren(ctx context.Context) error {
 
 func (tr *trial) shouldReplay() bool {
 	// Unless it cleans up, a handler that asks for a replay after a cancellation reports that it cannot finish its block.
-	if tr.isCancelled.Load() && !tr.program.AllowCleanup {
+	// Children never clean up.
+	if tr.isCancelled.Load() && (!tr.program.AllowCleanup || tr.want.cancelsRunningChild) {
 		return false
 	}
 
