@@ -84,6 +84,12 @@ func TestSavedScheduleKeepsFollowingItsTask(t *testing.T) {
 			}
 		}
 
+		d.raw.want(http.MethodPut, "/v1/schedules/moved", definition, http.StatusCreated, "")
+		moved := succeeds(d.admin.Schedules.Get(t.Context(), "moved"))(t)
+		moved.Template.Queue = "undeclared"
+		saved := succeeds(d.admin.Schedules.PutBody(t.Context(), "moved", moved, client.Precondition{}))(t).Template
+		equal(t, saved.MaxAttempts == 1 && saved.Unique != nil, true)
+
 		old.Stop()
 		d.deploy("new", api.Submission{Type: "digest", MaxAttempts: 2})
 		time.Sleep(2 * time.Second)

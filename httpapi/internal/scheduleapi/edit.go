@@ -3,7 +3,6 @@ package scheduleapi
 import (
 	"encoding/json"
 	"errors"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -54,27 +53,31 @@ func withoutInherited(body job.JSON, own, shown *model.Template) (job.JSON, erro
 	if isEdited("type") {
 		inherited &= attempts // the former type's default must not make a command repeat
 	}
-	inherited |= shown.FromTask
 	if len(own.Resources) > 0 {
 		inherited |= model.OptionResources
+	}
+	if isEdited("type") || isEdited("queue") || isEdited("requires") {
+		inherited &^= shown.FromTask // another declaration may apply, which would not supply these values
+	} else {
+		inherited |= shown.FromTask
 	}
 	changesDefault := isEdited("type") || isEdited("retry") && shown.FromTask&attempts == 0
 	if shown.MaxAttempts == 1 && changesDefault {
 		inherited &^= attempts // the edit would raise the default, but the body allows one attempt
 	}
-	inherited &^= optionsNamed(slices.DeleteFunc(slices.Clone(submission.FieldNames), func(name string) bool { return !isEdited(name) }))
+	isInherited := func(name string) bool { return model.OptionNamed(name)&inherited != 0 && !isEdited(name) }
 
 	// The values of metadata and resources were merged with the schedule's own, which must remain.
 	removals, ownParts := map[string]any{}, map[string]any{}
 	for name := range after.Template {
-		if model.OptionNamed(name)&inherited != 0 {
+		if isInherited(name) {
 			removals[name] = nil
 		}
 	}
-	if inherited&model.OptionMetadata != 0 && len(own.Metadata) > 0 {
+	if isInherited("metadata") && len(own.Metadata) > 0 {
 		ownParts["metadata"] = own.Metadata
 	}
-	if inherited&model.OptionResources != 0 && len(own.Resources) > 0 {
+	if isInherited("resources") && len(own.Resources) > 0 {
 		ownParts["resources"] = own.Resources
 	}
 	for _, fields := range []map[string]any{removals, ownParts} {
