@@ -9,7 +9,7 @@ import (
 // dead letter. unset holds the options that neither the submission, the type nor the task has set.
 func raiseOrderedAttempts(route Route, spec *model.Spec, unset model.OptionSet) {
 	hasDefault := unset.Fields()&model.FieldMaxAttempts != 0 && spec.MaxAttempts == job.DefaultMaxAttempts
-	if hasDefault && spec.OrderingKey != "" && rulesByRoute[route].raisesAttempts {
+	if hasDefault && spec.Type != model.CommandType && spec.OrderingKey != "" && rulesByRoute[route].raisesAttempts {
 		spec.MaxAttempts = job.DefaultOrderedAttempts
 	}
 }

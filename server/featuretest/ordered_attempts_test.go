@@ -23,14 +23,15 @@ func TestDefaultAttemptsOfOrderedJobs(t *testing.T) {
 		d.raw.want(http.MethodPut, "/v1/types/slow", `{"defaults":{"ordering_key":"k","retry":{"initial":"1m"}}}`, http.StatusCreated, "")
 
 		for fields, want := range map[string]int{
-			`"type":"plain"`:                                            5,
-			`"type":"plain","ordering_key":"k"`:                         20,
-			`"type":"plain","ordering_key":"k","max_attempts":5`:        5,
-			`"type":"ordered"`:                                          20,
-			`"type":"ordered","without":["ordering_key"]`:               5,
-			`"type":"limited"`:                                          5,
-			`"type":"typed","ordering_key":"k"`:                         5,
-			`"type":"slow"`:                                             20,
+			`"type":"plain"`:                                     5,
+			`"type":"plain","ordering_key":"k"`:                  20,
+			`"type":"plain","ordering_key":"k","max_attempts":5`: 5,
+			`"type":"ordered"`:                                   20,
+			`"type":"ordered","without":["ordering_key"]`:        5,
+			`"type":"limited"`:                                   5,
+			`"type":"typed","ordering_key":"k"`:                  5,
+			`"type":"exec","payload":{"argv":["a"]},"ordering_key":"k","retry":{"initial":"2s"}`: 5,
+			`"type":"slow"`: 20,
 			`"type":"exec","payload":{"argv":["a"]},"ordering_key":"k"`: 1,
 		} {
 			attempts := fmt.Sprintf(`"max_attempts":%d,`, want)

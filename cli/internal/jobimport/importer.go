@@ -376,8 +376,11 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 	}
 
 	// Until a job has run, the built-in number of attempts may stand in for its task's. Leave it open in the copy.
-	// An ordered job has another default, so it was given this number.
-	if (!hasRun(j) || len(j.Attempts) == 0) && j.MaxAttempts == job.DefaultMaxAttempts && j.OrderingKey == "" {
+	builtIn := job.DefaultMaxAttempts
+	if j.OrderingKey != "" {
+		builtIn = job.DefaultOrderedAttempts
+	}
+	if (!hasRun(j) || len(j.Attempts) == 0) && j.MaxAttempts == builtIn {
 		submission.MaxAttempts = 0
 	}
 	if submission.Metadata == nil {

@@ -33,4 +33,6 @@ test("a copy of a job that has not started leaves max_attempts to its task", () 
   const job = /** @type {any} */ ({ type: "mail", queue: "default", max_attempts: 5 });
   assert.deepEqual(submissionFromJob(job), { type: "mail", queue: "default" });
   assert.equal(submissionFromJob({ ...job, attempts: [{}] }).max_attempts, 5);
+  assert.equal(submissionFromJob({ ...job, ordering_key: "k" }).max_attempts, 5);
+  assert.equal(submissionFromJob({ ...job, ordering_key: "k", max_attempts: 20 }).max_attempts, undefined);
 });

@@ -9,7 +9,8 @@ import { templateFields } from "./api_gen.js";
  * @param {Api<"Job">} job
  * @param {string} name
  */
-const isUnresolved = (job, name) => name === "max_attempts" && job.max_attempts === 5 && !job.attempts?.length;
+const isUnresolved = (job, name) =>
+  name === "max_attempts" && job.max_attempts === (job.ordering_key ? 20 : 5) && !job.attempts?.length;
 
 /**
  * Returns a submission for a new job with the same settings as an existing job. Only the fields
