@@ -36,6 +36,9 @@ func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Templat
 	if t.IdempotencyKey != "" { // the key must identify one submission, which the relay depends on
 		rules.ignored |= merging
 	}
+	if (a.route == AwaitedChild || a.route == Compensation) && a.jobTypes.SchemaVersion() < gate.OrderedChildren {
+		rules.ignored |= model.OptionOrdering
+	}
 	left := model.OptionsLeftToTask(t, typ.Defaults)
 	if typ.Retention != nil {
 		left &^= model.OptionRetention
