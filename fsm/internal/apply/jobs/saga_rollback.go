@@ -230,8 +230,12 @@ func (a *Controller) rollBackJob(c *command.RollBackJob, r *command.Result) *job
 	if !old.OwesRollback() && (!old.State.Terminal() || !old.InSaga()) { // a retry may have discarded every step
 		return fact.NothingToRollBack.Reject(old.ID, old.State)
 	}
+	if err := a.rejectIfAncestorAwaitsKey(old); err != nil {
+		return err
+	}
 
 	j := a.steps.resumedRollback(old)
+	a.jobs.SettleOrderingKey(old, j)
 	// A parent or run that has recorded the job's failure keeps it.
 	j.RetriedAlone = j.RunStep != nil || j.Parent != nil && !retryplan.IsAwaited(a.steps.RetrySource(), old)
 	a.jobs.Store(old, j)
