@@ -115,6 +115,26 @@ func TestBlockOfAChildStandsAfterItContinuesAsNew(t *testing.T) {
 	})
 }
 
+func TestCompensationOfSettledMapHidesNoUnknownChild(t *testing.T) {
+	t.Parallel()
+	shipTask := task.Definition[int, string]{Type: "ship"}
+	ship := func(context.Context, *agent.Job[int]) (string, error) { return "", errors.New("read timeout") }
+	void := agent.Compensate(func([]agent.Settled[string]) task.Child[string] { return refundTask.With("parcels") })
+	order := afterCharge(func(ctx context.Context) error {
+		if _, err := agent.MapSettled(ctx, "ship", []task.Child[string]{shipTask.With(1)}, agent.ForChildren(void)); err != nil {
+			return err
+		}
+		return errNoAddress
+	})
+
+	j := agenttest.Job{Children: func(a *agent.Agent) { agent.Handle(a, shipTask, ship) }}
+	runSteps(t, j, order, func(t *testing.T, o agenttest.Outcome) {
+		if got := fmt.Sprint(o.Undone, o.Standing, o.Unknown); got != "[] [charge] [ship]" {
+			t.Errorf("the undone, standing and unknown steps are %s, want [] [charge] [ship]", got)
+		}
+	})
+}
+
 func TestSagaStepKeepsItsOwnCancellation(t *testing.T) {
 	t.Parallel()
 	const undecided = `failed [] saga_undecided: nothing was rolled back, because step "ship" may have done its work`

@@ -202,6 +202,17 @@ describe("sagas in runHandler", () => {
 		assert.deepEqual([error?.kind, unknown], ["saga_undecided", ["ship"]]);
 	});
 
+	it("does not let the compensation of a settled map hide an unknown child", async () => {
+		const handler: Handler = (job) =>
+			job.saga("order", async () => {
+				await job.map("ship", [child("ship", null)], { settled: true, compensate: () => child("refund", null) });
+				throw declined();
+			});
+		const ship: Handler = () => Promise.reject(new Error("read timeout"));
+		const { error, unknown } = await runHandler(handler, null, { children: [["ship", ship]] });
+		assert.deepEqual([error?.kind, unknown], ["saga_undecided", ["ship"]]);
+	});
+
 	it("rejects if a compensation has no handler", () =>
 		assert.rejects(runHandler(order), /the compensation refund has no handler/));
 

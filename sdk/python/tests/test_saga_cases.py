@@ -86,6 +86,21 @@ def test_unreadable_result_of_a_child_undoes_nothing() -> None:
     assert (run.error.kind, run.undone, run.failure_handler) == ("saga_undecided", [], None)
 
 
+def test_compensation_of_a_settled_map_hides_no_unknown_child() -> None:
+    def ship(job: orrery.BlockingJob) -> None:
+        raise ConnectionError("read timeout")
+
+    def handler(job: orrery.BlockingJob) -> None:
+        with job.saga("order"):
+            step = orrery.Step("ship", compensate=lambda _: orrery.Submission("refund"))
+            job.map(step, [orrery.Submission("ship")], settled=True)
+            raise orrery.Failure("not shipped", permanent=True)
+
+    run = run_handler(handler, children={"ship": ship})
+    assert isinstance(run.error, orrery.Failure)
+    assert (run.error.kind, run.unknown) == ("saga_undecided", ["ship"])
+
+
 def test_continuation_follows_the_rollback() -> None:
     def handler(job: orrery.BlockingJob) -> Any:
         try:

@@ -110,6 +110,11 @@ func (f stepsFixture) chargeAndInvoke() (child stepsFixture) {
 	return f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
 }
 
+func (f stepsFixture) snoozeAndWake() {
+	f.end(job.OutcomeSnoozed, job.Scheduled)
+	f.MustApply(&command.Promote{Job: f.id})
+}
+
 func TestEffectOfFailedChild(t *testing.T) {
 	for name, test := range map[string]struct {
 		before    func(child stepsFixture)
@@ -125,6 +130,18 @@ func TestEffectOfFailedChild(t *testing.T) {
 			child.endWith(disconnected, job.Pending)
 			child.dispatch()
 			child.steps("audit")
+		}},
+		"after a timeout that the job no longer lists": {isUnknown: true, before: func(child stepsFixture) {
+			child.end(job.OutcomeTimedOut, job.Pending)
+			for range job.MaxAttemptsKept {
+				child.dispatch()
+				child.snoozeAndWake()
+			}
+			child.dispatch()
+		}},
+		"after a snooze": {before: func(child stepsFixture) {
+			child.snoozeAndWake()
+			child.dispatch()
 		}},
 		"after a crash and a step": {before: func(child stepsFixture) {
 			child.end(job.OutcomeLost, job.Pending)
@@ -186,6 +203,36 @@ func TestCaughtUnknownStepLeavesSagaUndecided(t *testing.T) {
 	f.call("express", 1, disconnected)
 	f.failInSaga("post!")
 	f.wantVerdict("express", true)
+}
+
+func TestCompensationOfSettledMapHidesNoUnknownChild(t *testing.T) {
+	for name, test := range map[string]struct {
+		cause     job.Failure
+		option    func(*command.UpdateSaga)
+		isUnknown bool
+	}{
+		"plain error":         {cause: disconnected, option: expected, isUnknown: true},
+		"plain error, always": {cause: disconnected, option: always},
+		"permanent error":     {cause: declined, option: expected},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSagaFixture(t, nil)
+			f.compensated("charge")
+			f.begin("s", ofChildren, test.option)
+			items := f.spawn(f.childPage(job.StepMap, 2))
+			f.child(items[0]).complete("1")
+			f.child(items[1]).endWith(test.cause, job.Failed)
+			f.compensate("s")
+			f.failInSaga("post!")
+
+			if test.isUnknown {
+				f.wantUndecided("unknown outcome: s")
+				f.wantOutcome(job.SagaOutcome{Standing: []string{"charge", "s"}, Unknown: []string{"s"}})
+				return
+			}
+			f.undo("s", "charge")
+		})
+	}
 }
 
 func TestEndingNamesEveryStep(t *testing.T) {

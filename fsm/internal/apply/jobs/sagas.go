@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -93,8 +94,22 @@ func (a *DurableStepApplier) storeSagaResult(j *model.Job, c *command.UpdateSaga
 	if err != nil {
 		return err
 	}
+	if a.resultOmitsWork(j, step) {
+		return nil
+	}
 	step.AwaitsCompensation = false
 	return setCompensation(j, step, c.Compensation)
+}
+
+// resultOmitsWork reports whether a failed step has returned its children's results, as a settled map does, although
+// one child's outcome is unknown. A compensation built from those results would hide that child from the rollback. A
+// step with the option always already has a compensation, and its handler has vouched for it.
+func (a *DurableStepApplier) resultOmitsWork(j *model.Job, step *job.SagaStep) bool {
+	if a.SchemaVersion < gate.SagaOutcomes || !step.Interrupted || step.Compensation != "" {
+		return false
+	}
+	finished := a.history.Finished(j, step.Name)
+	return finished != nil && finished.Children != nil && finished.Error != nil
 }
 
 // joinSaga returns the record of the step that c names.

@@ -47,6 +47,12 @@ func (s *step) isUnknown() bool {
 	return !s.saga.NoEffect && !s.saga.isUndone && !s.hasCompleted() && (s.mayHaveWorked || s.saga.isCalling)
 }
 
+// resultOmitsWork reports whether a compensation built from the step's result would hide an unknown child of a settled map.
+func (s *step) resultOmitsWork() bool {
+	hasFailed := s.outcome != nil && s.outcome.Error != nil
+	return hasFailed && s.mayHaveWorked && s.saga.Job == nil
+}
+
 // sagaSteps names the matching steps of the job's blocks, in the order in which they began.
 func (j *simJob) sagaSteps(matches func(*step) bool) (names []string) {
 	for _, s := range j.begun {

@@ -63,7 +63,9 @@ func (j *simJob) handleSaga(request *wire.StepSaga) bool {
 		l.noteProgress()
 		j.joinSaga(request)
 	case wire.SagaCompensate:
-		j.joinSaga(request)
+		if !j.step(request.Step).resultOmitsWork() {
+			j.joinSaga(request)
+		}
 	case wire.SagaFinish:
 		// A handler that cleans up continues, so that it receives the cancellation at its next step.
 		return j.finishSaga(request.Name) || !j.isCancelledInSaga()

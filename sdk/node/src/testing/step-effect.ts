@@ -18,6 +18,7 @@ export class StepEffect {
 	/** Whether the step has succeeded through its function or its children, and not through a timer or signal. */
 	hasCompleted = false;
 	hasCompletedChild = false;
+	hasFailed = false;
 	/** Whether a call or a child may have done its work without succeeding. */
 	mayHaveWorked = false;
 	/** True from the step's success until the handler shows that its block continues. */
@@ -50,6 +51,10 @@ export class StepEffect {
 
 	/** Applies a "begin" or "compensate" request. */
 	join(request: StepSaga): void {
+		if (request.action === "compensate" && this.hasFailed && this.mayHaveWorked && !this.saga?.job) {
+			return; // the results of a settled map omit the work of its unknown child
+		}
+
 		this.saga = request;
 		this.#isCalling = request.attempt !== undefined;
 		this.hasCompleted ||= this.hasReturned;

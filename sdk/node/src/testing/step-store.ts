@@ -315,6 +315,7 @@ export class StepStore {
 
 		const effect = this.sagas.effect(name);
 		effect.hasCompleted ||= !outcome.error && (outcome.kind === "step" || effect.hasCompletedChild);
+		effect.hasFailed = Boolean(outcome.error);
 		effect.mayBeLast = !outcome.error;
 		if (pending) {
 			this.#cancelChildren(name);

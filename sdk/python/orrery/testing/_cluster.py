@@ -294,5 +294,6 @@ class SimulatedJob:
         self.history[name] = {"number": len(self.history) + 1, "name": name, "after": after, **identity, **fields}
 
         effect = self.sagas.effect(name)
+        effect.has_failed = "error" in fields
         effect.has_completed |= "error" not in fields and (fields.get("kind") == "step" or effect.has_completed_child)
         return {"outcome": self.history[name]}

@@ -33,6 +33,7 @@ class StepEffect:
     is_calling: bool = False  # the function has not reported yet
     has_completed: bool = False  # through its function or its children, and not through a timer or signal
     has_completed_child: bool = False
+    has_failed: bool = False
     may_have_worked: bool = False  # a call or a child may have done its work without succeeding
     is_final: bool = False  # its block has finished
     is_undone: bool = False
@@ -53,6 +54,9 @@ class StepEffect:
 
     def join(self, request: Message) -> None:
         """Applies a "begin" or "compensate" request."""
+        if request["action"] == "compensate" and self.has_failed and self.may_have_worked and self.job is None:
+            return  # the results of a settled map omit the work of its unknown child
+
         self.saga = request["name"]
         self.expected = request["expected"]
         self.no_effect = request["no_effect"]
