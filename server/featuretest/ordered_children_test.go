@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/sdk/go/task"
@@ -45,6 +47,11 @@ type bankTest struct {
 func runBankTest(t *testing.T, test func(*testing.T, *bankTest)) {
 	t.Helper()
 	t.Parallel()
+	runSerialBankTest(t, test)
+}
+
+func runSerialBankTest(t *testing.T, test func(*testing.T, *bankTest)) {
+	t.Helper()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		b := &bankTest{t: t, sim: sim, raw: newRawClient(t, sim, sim.Start(1)[0]), c: sim.Client()}
 		sim.StartAgent(agent.Config{ID: "shop", Slots: 8}, func(a *agent.Agent) { agent.Handle(a, "order", runOrder) })
@@ -129,6 +136,30 @@ func TestChildAndCompensationWaitForTheirKey(t *testing.T) {
 			}
 		}
 		equal(t, b.overlaps, 0)
+	})
+}
+
+// TestChildrenHaveNoKeyInOlderCluster is not parallel, because it changes schema.NewestSupportedVersion.
+func TestChildrenHaveNoKeyInOlderCluster(t *testing.T) {
+	newest := schema.NewestSupportedVersion
+	defer func() { schema.NewestSupportedVersion = newest }()
+	schema.NewestSupportedVersion = gate.OrderedChildren - 1
+
+	runSerialBankTest(t, func(t *testing.T, b *bankTest) {
+		b.startBank()
+		time.Sleep(5 * time.Second) // the agent declares its task
+		for _, o := range []order{{"invoke", "a", true}, {"refund", "a", false}, {"refund", "a", true}} {
+			root := b.submitOrder(o, "")
+			if j := b.lastDeposit(); j == nil || j.ID < root || j.State != job.Completed || j.OrderingKey != "" {
+				t.Errorf("%+v: got the deposit %+v, want one that has completed without a key", o, j)
+			}
+		}
+
+		root := b.submitOrder(order{"invoke", "a", false}, "")
+		if j := b.lastDeposit(); j.ID > root {
+			t.Errorf("got the deposit %+v, want a child that sets its key to be rejected", j)
+		}
+		b.raw.want(http.MethodGet, "/v1/jobs/"+root.String(), "", http.StatusOK, "needs cluster version 4")
 	})
 }
 
