@@ -65,6 +65,8 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 		if h.checkVisible(ctx, viewer, e, origin.ID) {
 			e.explainDivergence(origin, step)
 		}
+	case err == nil && (root.HasCancelledSaga() || origin.HasCancelledSaga()):
+		e.advise(api.RetryAdvice{Job: root.ID}, "continues the saga despite its cancellation, and runs the unknown steps again")
 	case err == nil && len(childRuns) > 0:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job and its failed workflow runs, and keeps the steps that completed")
 	case isRefused:
@@ -73,8 +75,8 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 		}
 	case err != nil:
 		e.addReason(api.ReasonNotRetryable, "a retry cannot be planned: %s", err)
-	case root.HasCancelledSaga(), origin.HasCancelledSaga():
-		e.advise(api.RetryAdvice{Job: root.ID}, "continues the saga despite its cancellation, and runs the unknown steps again")
+	case root.HasUndecidedSaga():
+		e.advise(api.RetryAdvice{Job: root.ID}, "continues the saga, keeps the steps that completed, and runs the unknown steps again")
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
 		failedOutsideStep := origin.Error != nil && step == nil && !origin.InSaga()
