@@ -179,12 +179,11 @@ func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 	return nil
 }
 
-// needStepError reports the dead letters that a retry has skipped because they need --from.
+// needStepError reports the dead letters that a retry has skipped because they need --from or await a failed run.
 func (a *app) needStepError(ids []job.ID) error {
 	names := sortedIDTexts(ids)
-	hint := a.command("job explain %s", names[0]) + " names the step"
-	return exit.Failuref(hint, "these jobs can be retried only with %s: %s",
-		a.command("job retry ID --from STEP"), strings.Join(names, ", "))
+	hint := a.command("job explain %s", names[0]) + " shows how"
+	return exit.Failuref(hint, "these jobs must be retried one at a time: %s", strings.Join(names, ", "))
 }
 
 // dependencyDeletedError lists the dead letters that a bulk retry skipped because they lack a dependency.

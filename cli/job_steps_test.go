@@ -53,7 +53,7 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		{"job retry 7 --from= --yes", "", failed, 2, []string{"!POST"}},
 		{"job retry --filter type=a --from charge", "", failed, 2, []string{"!POST"}},
 		{"job retry 7 --use-recorded", "", failed, 0, []string{`{"use_recorded":true}`}},
-		{"dead retry 7", "", failed, 1, []string{"--from STEP`: 7", "job explain 7"}},
+		{"dead retry 7", "", failed, 1, []string{"one at a time: 7", "job explain 7"}},
 	} {
 		t.Run(tt.command, func(t *testing.T) {
 			f := newFixture(t)
