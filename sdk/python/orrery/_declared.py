@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from . import _payloads, _text
 from ._client import without
-from ._client.submission import Submission
+from ._client.submission import DEFAULT_ATTEMPTS, Submission, default_attempts
 
 # The options that a task can declare, and their bits in a dispatch's "unset" field.
 BITS = {
@@ -48,7 +48,7 @@ BITS = {
 NEUTRAL: Mapping[str, Any] = {
     "queue": "default",
     "priority": 4,
-    "max_attempts": 5,
+    "max_attempts": DEFAULT_ATTEMPTS,
     "retry": {},
     "tags": (),
     "concurrency": (),
@@ -59,8 +59,6 @@ NEUTRAL: Mapping[str, Any] = {
     "placement": "",
     "on_failure": "",
 }
-
-_ORDERED_ATTEMPTS = 20
 
 # Options that replace each other.
 _ALTERNATIVES = {"fairness_key": "fairness_key_from", "fairness_key_from": "fairness_key", "expires_in": "expires_at"}
@@ -126,10 +124,10 @@ def keep_removals(job: Submission, declared: Mapping[str, Any]) -> None:
             continue
         if name not in NEUTRAL:
             raise ValueError(f"cannot remove {name} from one job, because {job.type} declares it; set another value")
-        if getattr(job, name) is None:
-            setattr(job, "fairness_key" if name == "fairness_key_from" else name, _neutral_value(job, name))
-
-
-def _neutral_value(job: Submission, name: str) -> Any:
-    is_ordered = (job.ordering_key or job.ordering_key_from) and "ordering_key" not in without.turned_off(vars(job))
-    return _ORDERED_ATTEMPTS if name == "max_attempts" and is_ordered else copy.copy(NEUTRAL[name])
+        if getattr(job, name) is not None:
+            continue
+        if name == "max_attempts":
+            job.max_attempts = default_attempts(vars(job))
+            job._has_default_attempts = True
+        else:
+            setattr(job, "fairness_key" if name == "fairness_key_from" else name, copy.copy(NEUTRAL[name]))

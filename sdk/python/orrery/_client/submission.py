@@ -18,6 +18,15 @@ R = TypeVar("R", covariant=True, default=Any)
 # part of the payload, so that deduplication ignores it. A payload field of this name overrides it.
 POSITIONAL_KEY = "orrery.positional"
 
+DEFAULT_ATTEMPTS = 5
+_ORDERED_ATTEMPTS = 20
+
+
+def default_attempts(options: Mapping[str, Any]) -> int:
+    """Returns the max_attempts that a node gives a submitted or detached job if nothing sets it."""
+    has_key = options.get("ordering_key") or options.get("ordering_key_from")
+    return _ORDERED_ATTEMPTS if has_key and "ordering_key" not in without.turned_off(options) else DEFAULT_ATTEMPTS
+
 
 @dataclass
 class Submission(SubmissionOptions, Generic[R]):
@@ -38,6 +47,8 @@ class Submission(SubmissionOptions, Generic[R]):
     _declared_options: tuple[str, ...] = field(default=(), kw_only=True, repr=False, compare=False)
     # The names that were passed to Task.options, or None if no task created the submission.
     _task_overrides: tuple[str, ...] | None = field(default=None, kw_only=True, repr=False, compare=False)
+    # Whether max_attempts holds the default, in place of the task's value that the caller removed.
+    _has_default_attempts: bool = field(default=False, kw_only=True, repr=False, compare=False)
     # The payload without the defaults of the function and of models, if it has any.
     _explicit_payload: Any = field(default=None, kw_only=True, repr=False, compare=False)
     _positional: int | None = field(default=None, kw_only=True, repr=False, compare=False)
@@ -71,6 +82,13 @@ class Submission(SubmissionOptions, Generic[R]):
             body["correlation_id"] = self.correlation_id or str(self._provisional_id)
         elif PROVISIONAL_ID in body.get("metadata", ()):  # copied from another job
             body["metadata"] = {key: value for key, value in body["metadata"].items() if key != PROVISIONAL_ID}
+        return body
+
+    def _template_body(self) -> dict[str, Any]:
+        """Returns the body for a tick, an awaited child or a compensation, whose ordering key adds no attempts."""
+        body = self.body()
+        if self._has_default_attempts and self.max_attempts == _ORDERED_ATTEMPTS:
+            body["max_attempts"] = DEFAULT_ATTEMPTS
         return body
 
     def _chosen_options(self) -> list[str]:

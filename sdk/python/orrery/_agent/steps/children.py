@@ -37,13 +37,13 @@ def encode_compensation(submission: object) -> dict[str, Any]:
     return dict(_text.decode_json(encode_body(body)))
 
 
-def _body_of(submission: object) -> dict[str, Any]:
+def _body_of(submission: object, *, is_detached: bool = False) -> dict[str, Any]:
     if not isinstance(submission, Submission):
         raise TypeError(
             f"expected a Submission, got {type(submission).__name__}; "
             "use task.submission(...) or orrery.Submission(type, payload)"
         )
-    body = submission.body()
+    body = submission.body() if is_detached else submission._template_body()
     _tracing.hooks.inject(body)
     return body
 
@@ -57,8 +57,9 @@ def _payload_size(body: dict[str, Any]) -> int:
 class Children:
     """The children of one step. The constructor raises a permanent Failure if one cannot be sent."""
 
-    def __init__(self, step: str, submissions: Iterable[Submission]) -> None:
+    def __init__(self, step: str, submissions: Iterable[Submission], *, is_detached: bool = False) -> None:
         self._step = step
+        self._is_detached = is_detached
         self._bodies: list[bytes] = []
         self._decoders: list[Callable[[Any], Any] | None] = []
         self._inputs = Digest()
@@ -70,7 +71,7 @@ class Children:
         self._inputs.add(COUNT_FIELD, len(self))
 
     def _add(self, submission: Submission) -> None:
-        encoded = encode_body(_body_of(submission))
+        encoded = encode_body(_body_of(submission, is_detached=self._is_detached))
         self._add_input(submission, _text.decode_json(encoded))
         self._bodies.append(encoded)
         self._decoders.append(submission._decode_result)

@@ -169,7 +169,7 @@ class ScheduleMethods(BaseClient):
 def _encode(definition: Mapping[str, Any]) -> dict[str, Any]:
     body: dict[str, Any] = to_json_value(definition)
     if isinstance(template := body.get("template"), Submission):
-        body["template"] = template.body()
+        body["template"] = template._template_body()
     elif isinstance(template, dict) and "payload" in template:
         template.update(payload_fields(template.pop("payload")))
     return body
