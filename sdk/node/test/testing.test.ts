@@ -85,6 +85,13 @@ it("runs a failure handler after a failure", async () => {
 	assert.equal((await runHandler(() => 1, 7, { onFailure: () => 2 })).failureHandler, undefined);
 });
 
+it("gives a job with an ordering key 20 attempts by default", async () => {
+	const handler: Parameters<typeof runHandler>[0] = (job) => job.maxAttempts;
+	assert.equal((await runHandler(handler, null)).result, 5);
+	assert.equal((await runHandler(handler, null, { orderingKey: "k" })).result, 20);
+	assert.equal((await runHandler(handler, null, { orderingKey: "k", job: { maxAttempts: 3 } })).result, 3);
+});
+
 it("gives a child its parent's metadata, and rejects an option that only a detached job can have", async () => {
 	const chunk = defineTask("chunk", { metadata: { part: "1" } });
 	const invoke = (job: JobOptions) =>

@@ -11,7 +11,7 @@ from scenarios import until
 
 import orrery
 from orrery import _declared, outbox
-from orrery.testing import JobRecorder, temporary_node, temporary_worker
+from orrery.testing import JobRecorder, run_handler, temporary_node, temporary_worker
 
 
 @pytest.fixture(scope="module")
@@ -245,3 +245,35 @@ def test_saving_a_fetched_resource_changes_nothing(client):
 
     workflow = client.put_workflow("flow", "{workflow: flow, steps: [{job: payout}]}")
     assert client.put_workflow("flow", client.workflow("flow").source).version == workflow.version
+
+
+def test_removed_attempts_get_the_default_of_the_route():
+    app = orrery.App()
+    ordered = app.task(name="ordered", ordering_key="k", max_attempts=1)(lambda: None)
+    submission = ordered.options(max_attempts=None).submission()
+
+    def parent(job):
+        job.detach("detached", submission)
+        return job.invoke("awaited", submission)
+
+    seen = []
+    assert run_handler(parent, children={"ordered": lambda job: seen.append(job.max_attempts)}).outcome == "completed"
+    assert (submission.body()["max_attempts"], seen) == (20, [20, 5])
+
+
+def test_schedule_with_removed_attempts_gets_the_default_of_a_tick(client):
+    ordered = orrery.App().task(name="ordered", ordering_key="k", max_attempts=1)(lambda: None)
+    definition = {"expressions": "@yearly", "template": ordered.options(max_attempts=None).submission()}
+
+    assert client.put_schedule("ordered", definition).template.max_attempts == 5
+
+
+def test_simulated_job_with_an_ordering_key_has_20_attempts_unless_awaited():
+    app = orrery.App()
+    ordered = app.task(name="ordered", ordering_key="k")(lambda: orrery.current_job().max_attempts)
+    parent = app.task(name="parent")(lambda: orrery.current_job().invoke("child", ordered.submission()))
+
+    assert run_handler(ordered, ordered.submission()).result == 20
+    assert run_handler(ordered.options(max_attempts=3), ordered.submission()).result == 3
+    assert run_handler(ordered.options(without=["ordering_key"]), ordered.submission()).result == 5
+    assert run_handler(parent, parent.submission()).result == 5

@@ -60,8 +60,10 @@ type Job struct {
 	// cancelled child can clean up. Its parent does not wait for that, but [Run] does. The compensations of
 	// an [agent.Saga] also run as children.
 	Children func(*agent.Agent)
-	// Attempt defaults to 1, and MaxAttempts defaults to 5.
+	// Attempt defaults to 1. MaxAttempts defaults to 5, or to 20 if the job has an OrderingKey.
 	Attempt, MaxAttempts int
+	// OrderingKey is the ordering key of the job or its task. It affects only the default of MaxAttempts.
+	OrderingKey string
 	// Snoozed is the number of earlier attempts that snoozed the job.
 	Snoozed  int
 	Priority int
@@ -426,13 +428,18 @@ func (at *Attempt) Wait() Outcome {
 
 // toDispatch converts j to a dispatch message and applies the defaults.
 func (j *Job) toDispatch() (*wire.Dispatch, error) {
+	defaultAttempts := job.DefaultMaxAttempts
+	if j.OrderingKey != "" {
+		defaultAttempts = job.DefaultOrderedAttempts
+	}
+
 	dispatch := &wire.Dispatch{
 		Job:               cmp.Or(j.ID, 1),
 		Fence:             cmp.Or(j.Fence, 1),
 		Type:              cmp.Or(j.Type, "test"),
 		Queue:             cmp.Or(j.Queue, job.DefaultQueue),
 		Attempt:           cmp.Or(j.Attempt, 1),
-		MaxAttempts:       cmp.Or(j.MaxAttempts, 5),
+		MaxAttempts:       cmp.Or(j.MaxAttempts, defaultAttempts),
 		SnoozeCount:       j.Snoozed,
 		Checkpoint:        j.LastCheckpoint,
 		Priority:          j.Priority,

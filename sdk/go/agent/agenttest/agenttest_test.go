@@ -279,3 +279,13 @@ func TestRunWithFailureHandler(t *testing.T) {
 		t.Errorf("the failure handler ran after a snooze")
 	}
 }
+
+func TestOrderingKeyRaisesDefaultAttempts(t *testing.T) {
+	t.Parallel()
+	handler := func(_ context.Context, j *agent.Job[any]) (int, error) { return j.MaxAttempts, nil }
+	for want, j := range map[int]agenttest.Job{5: {}, 20: {OrderingKey: "k"}, 3: {OrderingKey: "k", MaxAttempts: 3}} {
+		if got, err := agenttest.Result[int](agenttest.Run(t, handler, j)); got != want || err != nil {
+			t.Errorf("got %d attempts and the error %v, want %d attempts", got, err, want)
+		}
+	}
+}

@@ -45,6 +45,8 @@ export interface RunHandlerOptions<Payload = unknown> {
 	signals?: readonly { name: string; payload?: unknown; after?: Duration }[];
 	/** The job's retry policy, which is the default for its steps. `job.maxAttempts` limits their attempts, and defaults to 5. */
 	retry?: Retry;
+	/** The ordering key of the job or its task. As on a node, it raises the default of `job.maxAttempts` to 20. */
+	orderingKey?: string;
 	/** Cancels the job after this much virtual time. */
 	cancelAfter?: Duration;
 	/** How many times the job may continue as new. The next call ends the run with the outcome "continued". Defaults to 10. */

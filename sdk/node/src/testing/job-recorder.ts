@@ -78,7 +78,8 @@ export class MemoryRecorder implements JobRecorder {
 
 	#add({ payload, ...options }: Submission): Job {
 		const submission: Submission = { ...clone(options), ...copy({ payload }) };
-		const { type, queue = "default", priority = 4, maxAttempts = 5, metadata, tags, delay, runAt } = submission;
+		const { type, queue = "default", priority = 4, metadata, tags, delay, runAt } = submission;
+		const { orderingKey, orderingKeyFrom, maxAttempts = orderingKey || orderingKeyFrom ? 20 : 5 } = submission;
 		const job: Job = {
 			id: String(this.#entries.length + 1),
 			state: delay || runAt ? "scheduled" : "pending",

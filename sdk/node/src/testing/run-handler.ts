@@ -55,6 +55,7 @@ export async function runHandler<Payload, Result>(
 		"onFailure",
 		"signals",
 		"retry",
+		"orderingKey",
 		"cancelAfter",
 		"maxContinuations",
 		"maxReplays",

@@ -89,8 +89,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		/** Set if this job is a child. */
 		private readonly notifyParent?: (outcome: StepOutcome) => void,
 	) {
-		const { job = {}, retry = {}, steps } = options;
-		this.maxAttempts = job.maxAttempts ?? 5;
+		const { job = {}, retry = {}, steps, orderingKey } = options;
+		this.maxAttempts = job.maxAttempts ?? (orderingKey ? 20 : 5);
 		this.retry = retry;
 		this.#id = job.id ?? simulation.newID();
 		this.#createdAt = job.createdAt?.getTime() ?? Date.now();

@@ -45,6 +45,7 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
             cancel_after: Cancels the job while it is suspended at this time, in seconds or as a timedelta.
             max_continuations: How often continue_as_new restarts the job. The default is 10.
             retry: The job's retry policy. Like max_attempts, it defaults to the task's.
+            max_attempts: If the task sets none, the default is 5, or 20 if the task has an ordering key.
             steps: The outcomes of steps from earlier attempts, as in HandlerResult.steps.
             code_changed: Whether the handler's code counts as changed each time the job resumes. Together
                 with `steps`, it tests a deployment.
