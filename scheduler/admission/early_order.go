@@ -14,14 +14,19 @@ func (a *Admitter) orderEarlyJob(
 	j *model.Job, d HandBack, spec *model.Spec, declared *model.Template,
 ) (isOrdered bool, missedOrder string, _ *Rejection) {
 	// If the cluster cannot store the key, as when the memory for declarations is full, every job would fail.
-	stored := a.declarationFor(model.DeclarationKey(j.Namespace, j.Type, j.Queue), j.Requires)
-	if stored == nil || stored.Options.Options()&model.OptionOrdering == 0 || d.ByPattern || d.InUpgrade {
+	stored := a.jobTypes.Declaration(model.DeclarationKey(j.Namespace, j.Type, j.Queue))
+	if stored == nil || d.ByPattern || d.InUpgrade {
+		return false, "", nil
+	}
+	isOtherApplication := a.isOtherApplication(stored, j.Requires)
+	if !isOtherApplication && stored.Options.Options()&model.OptionOrdering == 0 {
 		return false, "", nil
 	}
 
 	// A callback is admitted with its batch and a compensation with its step, which can be long before the job is created.
+	// If another application has the declaration, a job can get its key only here.
 	route := d.routeOf(j)
-	joinsLate := route == Compensation || route == Callback && stored.DeclaredAt <= j.CreatedAt
+	joinsLate := isOtherApplication || route == Compensation || route == Callback && stored.DeclaredAt <= j.CreatedAt
 	if isStoredWork(j) && !joinsLate { // it has no caller who could submit it again
 		return false, "", nil
 	}
@@ -51,6 +56,12 @@ func (d HandBack) routeOf(j *model.Job) Route {
 		return d.Ancestors.routeOf(j)
 	case j.CallbackOf != 0:
 		return Callback
+	case j.FailureOf != nil:
+		return FailureHandler
+	case j.RunStep != nil:
+		return Step
+	case j.Schedule != "":
+		return Tick
 	}
 	return Request
 }

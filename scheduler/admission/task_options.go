@@ -27,7 +27,10 @@ func (a *Admitter) withCurrentTask(namespace string, typ *model.Type, t *model.T
 
 // taskShare returns nil if the declaration does not affect the job.
 func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Template) *model.TaskShare {
-	declaration := a.declarationFor(t.DeclarationKey(namespace, typ.Defaults), requiresOf(typ, t))
+	declaration := a.jobTypes.Declaration(t.DeclarationKey(namespace, typ.Defaults))
+	if a.isOtherApplication(declaration, requiresOf(typ, t)) {
+		declaration = nil
+	}
 	if declaration != nil && declaration.Options == nil {
 		return nil
 	}
@@ -63,21 +66,17 @@ func (a *Admitter) taskShare(namespace string, typ *model.Type, t *model.Templat
 	return share
 }
 
-// declarationFor returns the declaration with a key, or nil. It also returns nil if the declaration requires another
-// value of a label than the job's selector does. It then belongs to another application with a task of the same name.
-func (a *Admitter) declarationFor(key model.Key, requires string) *model.Declaration {
-	declaration := a.jobTypes.Declaration(key)
+// isOtherApplication reports whether a declaration, which may be nil, requires another value of a label than a job's
+// selector does. It then belongs to another application with a task of the same name.
+func (a *Admitter) isOtherApplication(declaration *model.Declaration, requires string) bool {
 	if requires == "" || declaration == nil || declaration.Options == nil || declaration.Options.Values.Requires == requires {
-		return declaration
+		return false
 	}
 
 	// An invalid selector is nil, and is reported later.
 	own, _ := a.CompileSelector(requires)
 	declared, _ := a.CompileSelector(declaration.Options.Values.Requires)
-	if own.Contradicts(declared) {
-		return nil
-	}
-	return declaration
+	return own.Contradicts(declared)
 }
 
 // requiresOf returns the selector that t or its type sets.
