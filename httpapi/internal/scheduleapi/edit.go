@@ -14,7 +14,7 @@ import (
 // decodeEdit decodes a valid definition that the client has derived from a response. It preserves what the
 // definition in a response does not show: which values are inherited, and the implicit run_as.
 func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte) (*model.ScheduleSpec, error) {
-	body, err := withoutInherited(body, &old.Template, h.effectiveTemplate(old))
+	body, err := withoutInherited(body, &old.Template, h.effectiveTemplate(old), x.BodyWasFetched)
 	if err != nil {
 		return nil, err
 	}
@@ -36,8 +36,8 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 }
 
 // withoutInherited removes from a definition the options of its template that are as they were shown, and that came
-// from the job type or the task. own is the stored template.
-func withoutInherited(body job.JSON, own, shown *model.Template) (job.JSON, error) {
+// from the job type or the task. own is the stored template. wasFetched is false for a body that the client wrote.
+func withoutInherited(body job.JSON, own, shown *model.Template, wasFetched bool) (job.JSON, error) {
 	var before map[string]json.RawMessage
 	var after struct {
 		Template map[string]json.RawMessage `json:"template"`
@@ -56,12 +56,20 @@ func withoutInherited(body job.JSON, own, shown *model.Template) (job.JSON, erro
 	if len(own.Resources) > 0 {
 		inherited |= model.OptionResources
 	}
-	if isEdited("type") || isEdited("queue") || isEdited("requires") {
-		inherited &^= shown.FromTask // another declaration may apply, which would not supply these values
+
+	// A written body states its values, which another declaration would not supply. A fetched body only repeats
+	// the task's, such as its secrets, and those must not follow the schedule to another application.
+	mayChangeDeclaration := isEdited("type") || isEdited("queue") || isEdited("requires")
+	if mayChangeDeclaration && !wasFetched {
+		inherited &^= shown.FromTask
 	} else {
 		inherited |= shown.FromTask
 	}
-	changesDefault := isEdited("type") || isEdited("retry") && shown.FromTask&attempts == 0
+
+	changesDefault := isEdited("type") || isEdited("retry")
+	if shown.FromTask&attempts != 0 {
+		changesDefault = mayChangeDeclaration
+	}
 	if shown.MaxAttempts == 1 && changesDefault {
 		inherited &^= attempts // the edit would raise the default, but the body allows one attempt
 	}
