@@ -176,7 +176,13 @@ func (h *Handler) deleteType(x *rest.Exchange) error {
 	if err := h.CatchUpOnce(x); err != nil {
 		return err
 	}
-	return h.Commit(x, &command.DeleteJobType{Name: x.Name, Precondition: x.Precondition}, h.checkLeavesJobsAlone(x))
+
+	rejection := h.checkLeavesJobsAlone(x)
+	if h.isTaskWithoutOptions(x) {
+		rejection = job.Errorf(job.NotFound, job.ErrTypeNotFound.Code, "job type %q has no definition or declared options to delete", x.Name).
+			WithHint("it is listed while a connected agent has its task; remove the task from the agent, or stop the agent")
+	}
+	return h.Commit(x, &command.DeleteJobType{Name: x.Name, Precondition: x.Precondition}, rejection)
 }
 
 // checkLeavesJobsAlone rejects the deletion of a type that is paused, or whose retention policy applies to stored jobs.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/builtinhint"
 )
@@ -37,4 +38,12 @@ func (h *Handler) knownTypes(namespace string, isSelected func(name string) bool
 		}
 	}
 	return slices.SortedFunc(maps.Values(byName), func(a, b *model.Type) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// isTaskWithoutOptions reports whether the type in the path is known only because a connected agent has its task.
+func (h *Handler) isTaskWithoutOptions(x *rest.Exchange) bool {
+	if h.Machine.Type(x.Key()) != nil || len(h.declarationsOf(x.Namespace, x.Name)) > 0 {
+		return false
+	}
+	return len(h.knownTypes(x.Namespace, func(name string) bool { return name == x.Name })) > 0
 }
