@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,7 +41,34 @@ func TestJobTakesNothingFromAnotherApplication(t *testing.T) {
 		j := succeeds(d.admin.Jobs.Get(t.Context(), id))(t)
 		equal(t, j.State, job.Completed)
 		equal(t, j.MaxAttempts, 2)
+		equal(t, j.OrderingKey, "billing")
 		equal(t, j.RunAt, j.CreatedAt.Add(job.Second))
+	})
+}
+
+func TestAnotherApplicationsOrderedJobsDoNotOverlap(t *testing.T) {
+	runDeclarationTest(t, func(t *testing.T, d *declarationTest) {
+		d.deploy("shop", api.Submission{Type: "sync", Requires: "app=shop", OrderingKey: "shop"})
+		billing := task.Definition[any, int]{Type: "sync", Requires: "app=billing", OrderingKey: "billing"}
+		var running atomic.Int32
+		d.sim.StartAgent(agent.Config{ID: "billing", Slots: 4, Labels: map[string]string{"app": "billing"}}, func(a *agent.Agent) {
+			agent.Handle(a, billing, func(context.Context, *agent.Job[any]) (int, error) {
+				defer running.Add(-1)
+				concurrent := running.Add(1)
+				time.Sleep(time.Second)
+				return int(concurrent), nil
+			})
+		})
+		d.raw.want(http.MethodPost, "/v1/types/sync/resume", "", http.StatusOK, "")
+
+		var ids []job.ID
+		for range 3 {
+			ids = append(ids, succeeds(d.admin.Submit(t.Context(), api.Submission{Type: "sync", Requires: "app=billing"}))(t).ID)
+		}
+		time.Sleep(10 * time.Second)
+		for _, id := range ids {
+			equal(t, string(succeeds(d.admin.Jobs.Get(t.Context(), id))(t).Result), "1")
+		}
 	})
 }
 
@@ -88,7 +116,13 @@ func TestSavedScheduleKeepsFollowingItsTask(t *testing.T) {
 		moved := succeeds(d.admin.Schedules.Get(t.Context(), "moved"))(t)
 		moved.Template.Queue = "undeclared"
 		saved := succeeds(d.admin.Schedules.PutBody(t.Context(), "moved", moved, client.Precondition{}))(t).Template
-		equal(t, saved.MaxAttempts == 1 && saved.Unique != nil, true)
+		equal(t, saved.MaxAttempts == 1 && saved.Unique == nil, true)
+
+		d.raw.want(http.MethodPut, "/v1/schedules/moved", definition, http.StatusOK, "")
+		const written = `{"expressions":"@yearly","template":{"type":"plain","queue":"mail"}}`
+		revision := client.Precondition{Revision: succeeds(d.admin.Schedules.Get(t.Context(), "moved"))(t).Rev}
+		saved = succeeds(d.admin.Schedules.PutBody(t.Context(), "moved", json.RawMessage(written), revision))(t).Template
+		equal(t, saved.Queue, "mail")
 
 		old.Stop()
 		d.deploy("new", api.Submission{Type: "digest", MaxAttempts: 2})
@@ -124,6 +158,7 @@ func TestTasksAreListedBeforeTheirFirstJob(t *testing.T) {
 			return strings.Join(names, " ")
 		}
 		equal(t, listed(), "declared other plain")
+		d.raw.want(http.MethodDelete, "/v1/types/plain", "", http.StatusNotFound, "no definition or declared options")
 
 		// Saving a task as it was fetched defines no type, whose defaults would be access rules.
 		fetched := d.raw.want(http.MethodGet, "/v1/types/declared", "", http.StatusOK, "")
