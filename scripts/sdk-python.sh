@@ -104,7 +104,7 @@ serial_steps=()
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
 	serial_steps=("${protocol_suites[@]}")
-	steps=(random_handlers_without_node types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_resources,test_stopped_work,test_streaming" "run $unit_tests" format lint)
+	steps=(random_handlers_without_node types "run test_"{celery,agent,app,children,client,sagas,saga_cases,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_resave,test_resources,test_stopped_work,test_streaming" "run $unit_tests" format lint)
 elif [[ ${1-} == --runtimes ]]; then
 	steps=("on_runtime "{asyncio,uvloop,coverage})
 elif [[ ${1-} == --bounds ]]; then
