@@ -55,18 +55,19 @@ func (h *stateHash) addRow(table string, columns ...sql.RawBytes) {
 // rowVisitor receives a row with its document decompressed.
 type rowVisitor func(table string, columns ...sql.RawBytes)
 
+// checkPlacement finds rows that are in the wrong table or index.
+func checkPlacement(ctx context.Context, tx database.Queryer) error {
+	if err := checkTableTags(ctx, tx); err != nil {
+		return err
+	}
+	return checkPartialIndexes(ctx, tx)
+}
+
 // visitUnpackedRows verifies and visits the rows that must be equal on every node, except for the jobs
 // in segments.
 func visitUnpackedRows(ctx context.Context, tx database.Queryer, visit rowVisitor) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
-		return err
-	}
-
-	if err := checkTableTags(ctx, tx); err != nil {
-		return err
-	}
-	if err := checkPartialIndexes(ctx, tx); err != nil {
 		return err
 	}
 
@@ -116,6 +117,9 @@ func CheckPages(ctx context.Context, tx database.Queryer) error {
 // CheckRowChecksums verifies the checksum of every row except for segments, which Check and CheckCopy
 // verify. It also finds rows that are in the wrong table or index.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
+	if err := checkPlacement(ctx, tx); err != nil {
+		return err
+	}
 	return visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {}) // reading a row verifies it, so the visitor has no work
 }
 
@@ -130,6 +134,15 @@ func CheckSegmentChecksums(ctx context.Context, tx database.Queryer) error {
 
 // StateHash returns the hash that a verification reports for the rows of a database or backup.
 func StateHash(ctx context.Context, tx database.Queryer) ([]byte, error) {
+	if err := checkPlacement(ctx, tx); err != nil {
+		return nil, err
+	}
+	return HashRows(ctx, tx)
+}
+
+// HashRows is like StateHash, but does not look for rows in the wrong table or index. In a small
+// database, that check costs more than the hash.
+func HashRows(ctx context.Context, tx database.Queryer) ([]byte, error) {
 	var h stateHash
 	if err := visitUnpackedRows(ctx, tx, h.addRow); err != nil {
 		return nil, err

@@ -11,6 +11,10 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
@@ -63,18 +67,73 @@ func readLog(t *testing.T, path string) (log []logEntry) {
 
 // replay applies a log to an empty state machine. For each verification, it yields the log index, the
 // replica digest and the state hash.
+//
+// A verification also checks the whole database, which costs ten times as much as its hash. Outside
+// long runs, only the last verification of a log does that.
 func replay(t *testing.T, log []logEntry) iter.Seq[string] {
+	verifications := sliceutil.Filter(log, func(e logEntry) bool { return slices.ContainsFunc(e.decode(t).Items, isVerification) })
 	return func(yield func(string) bool) {
-		m := openMachine(t, t.TempDir())
+		dir := t.TempDir()
+		m := openMachine(t, dir)
 		defer m.Close()
+		db := openDatabase(t, dir)
+		defer db.Close()
+
 		for _, e := range log {
-			e.apply(t, m)
-			isVerification := slices.ContainsFunc(e.decode(t).Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerifyState })
-			if isVerification && !yield(fmt.Sprintf("entry %d digest %016x state %s", e.Index, m.Digest(e.Index).Sum, stateHash(t, m, e.Index))) {
+			if len(verifications) == 0 || verifications[0].Index != e.Index {
+				e.apply(t, m)
+				continue
+			}
+			verifications = verifications[1:]
+
+			var hash string
+			if len(verifications) == 0 || testenv.IsLongRun() {
+				e.apply(t, m)
+				hash = stateHash(t, m, e.Index)
+			} else {
+				e.withoutVerifications(t).apply(t, m)
+				hash = hashRows(t, m, db)
+			}
+			if !yield(fmt.Sprintf("entry %d digest %016x state %s", e.Index, m.Digest(e.Index).Sum, hash)) {
 				return
 			}
 		}
 	}
+}
+
+func isVerification(item command.Item) bool { return item.Command.Kind() == command.KindVerifyState }
+
+// withoutVerifications replaces each VerifyState command with one that has the same result and no effect.
+func (e logEntry) withoutVerifications(t *testing.T) logEntry {
+	t.Helper()
+	entry := e.decode(t)
+	for i, item := range entry.Items {
+		if isVerification(item) {
+			entry.Items[i].Command = &command.TrimFeed{}
+		}
+	}
+	data, err := entry.Append(nil)
+	check(t, err)
+	return logEntry{Index: e.Index, Term: e.Term, Data: data}
+}
+
+// openDatabase opens the database of the machine in dir a second time, for reading.
+func openDatabase(t *testing.T, dir string) *database.DB {
+	t.Helper()
+	generation, err := database.FindCurrentGeneration(dir)
+	check(t, err)
+	db, err := database.Open(t.Context(), generation.DatabasePath(), schema.Migrations())
+	check(t, err)
+	return db
+}
+
+// hashRows returns the state hash of m, whose database is db.
+func hashRows(t *testing.T, m *fsm.Machine, db *database.DB) string {
+	t.Helper()
+	check(t, m.Flush(t.Context()))
+	hash, err := integrity.HashRows(t.Context(), db.ScanPool)
+	check(t, err)
+	return fmt.Sprintf("%x", hash)
 }
 
 func openMachine(t *testing.T, dir string) *fsm.Machine {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -37,7 +36,10 @@ func TestSagasNeedVersion3(t *testing.T) {
 			t.Fatalf("the job is %s with the error %+v, after %d charges", j.State, j.Error, charges.Load())
 		}
 
-		time.Sleep(time.Hour + 5*time.Minute)
+		node := c.Nodes[0]
+		node.Stop()
+		node.Config.MigrateImmediately = true
+		node.Start()
 		_, err = c.Client().Jobs.Retry(t.Context(), j.ID)
 		check(t, err)
 		j, err = c.Client().Wait(t.Context(), j.ID)
