@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 func TestMembershipLifecycle(t *testing.T) {
@@ -218,7 +219,8 @@ func TestMembersWithoutLeader(t *testing.T) {
 func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "rolling upgrade", func(t *testing.T) {
-		cluster := newMemCluster(t, 3, nil)
+		delay := testenv.NormalOrLong(4*time.Minute, membership.MigrationDelay)
+		cluster := newMemCluster(t, 3, func(cfg *Config) { cfg.migrationDelay = delay })
 		cluster.submitJob("1")
 		const old = 0 // relative to this build's version
 		restart := func(id string, version int) {
@@ -242,11 +244,11 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 		restart("n1", old+1)
 		restart("n2", old+1)
 		restart("n3", old+1)
-		wantOldVersionAfter(membership.MigrationDelay/2, "the delay had not passed")
+		wantOldVersionAfter(delay/2, "the delay had not passed")
 		restart("n3", old)
 		wantOldVersionAfter(time.Minute, "a node was rolled back")
 		restart("n3", old+1)
-		wantOldVersionAfter(membership.MigrationDelay-time.Minute, "the rollback had restarted the delay")
+		wantOldVersionAfter(delay-time.Minute, "the rollback had restarted the delay")
 		time.Sleep(time.Minute)
 		cluster.await("the schema migration", func() bool {
 			return cluster.runningNode("n3").machine.SchemaVersion() == schema.NewestSupportedVersion+1

@@ -73,11 +73,13 @@ type Config struct {
 	ID, Address, Version string
 	// NewestSchemaVersion is the newest schema version that this binary supports.
 	NewestSchemaVersion int
-	Node                Node
-	Machine             Machine
-	LogStore            *logstore.Store
-	TransferGuard       *raftquirks.TransferGuard
-	Conflicts           *ConflictTracker
+	// MigrationDelay, if not zero, replaces the constant of that name in tests.
+	MigrationDelay time.Duration
+	Node           Node
+	Machine        Machine
+	LogStore       *logstore.Store
+	TransferGuard  *raftquirks.TransferGuard
+	Conflicts      *ConflictTracker
 
 	// Peers is nil for a standalone node. SeedNodeIDs returns additional nodes to send join
 	// requests to.

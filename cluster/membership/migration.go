@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -37,7 +38,8 @@ func (r *reconciler) migrateSchema(ctx context.Context) error {
 	case target <= current:
 		r.health.migrationDueAt.Store(nil)
 	case target != r.migrationTarget:
-		r.health.migrationDueAt.Store(new(time.Now().Add(MigrationDelay)))
+		delay := cmp.Or(m.cfg.MigrationDelay, MigrationDelay)
+		r.health.migrationDueAt.Store(new(time.Now().Add(delay)))
 	}
 	r.migrationTarget = target
 	if current >= m.cfg.NewestSchemaVersion {
