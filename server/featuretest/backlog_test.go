@@ -48,7 +48,7 @@ func TestBacklogScalesAgentsFromZero(t *testing.T) {
 		worker := sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
 			agent.Handle(a, "nap", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
 				<-proceed
-				return nil, agent.Sleep(ctx, "nap", time.Minute)
+				return nil, agent.Sleep(ctx, "nap", 15*time.Second)
 			})
 		})
 		wantBacklog("running", 1)
@@ -58,7 +58,7 @@ func TestBacklogScalesAgentsFromZero(t *testing.T) {
 		close(proceed)
 		wantBacklog("suspended", 0)
 		mustSucceed(t, worker.Stop())
-		time.Sleep(time.Minute)
+		time.Sleep(15 * time.Second)
 		wantBacklog("due without an agent", 1)
 	})
 }

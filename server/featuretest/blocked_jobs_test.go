@@ -126,9 +126,9 @@ func TestPausedLimitCountsItsJobs(t *testing.T) {
 		nodes := sim.Start(3)
 		raw := newRawClient(t, sim, nodes[0])
 		sim.StartAgent(agent.Config{ID: "a", Slots: 8}, func(a *agent.Agent) {
-			agent.Handle(a, "pay", func(context.Context, *agent.Job[any]) (any, error) {
-				time.Sleep(2 * time.Minute)
-				return nil, nil
+			agent.Handle(a, "pay", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+				<-ctx.Done()
+				return nil, ctx.Err()
 			})
 		})
 		submit := func(key string, count int) {
@@ -157,6 +157,5 @@ func TestPausedLimitCountsItsJobs(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		report := raw.want(http.MethodGet, "/v1/health", "", http.StatusOK, "limit_paused/default/tenant-*")
 		equal(t, strings.Contains(report, "limit_paused/default/stripe"), false)
-		time.Sleep(15 * time.Minute)
 	})
 }

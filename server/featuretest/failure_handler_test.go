@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/sdk/go/task"
@@ -177,10 +178,14 @@ func TestFailureHandlerIsCreatedOnceAcrossFailovers(t *testing.T) {
 			mustSucceed(t, err)
 			crashAndRestartLeader(sim)
 		}
-		time.Sleep(10 * time.Minute)
+		awaitFailure := func(id job.ID) { equal(t, succeeds(c.Wait(ctx, id))(t).State, job.Failed) }
+		for _, id := range ids {
+			awaitFailure(id)
+		}
 		_, err := c.Jobs.Retry(ctx, ids[0])
 		mustSucceed(t, err)
-		time.Sleep(time.Minute)
+		awaitFailure(ids[0])
+		time.Sleep(testenv.NormalOrLong(30*time.Second, 10*time.Minute)) // time for a second handler to appear
 
 		handlers := failureHandlers(t, c)
 		for _, id := range ids {

@@ -103,7 +103,7 @@ func TestScheduleThatDropsJobsIsNotFailing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-				raw := newRawClient(t, sim, sim.Start(1)[0])
+				raw := newRawClient(t, sim, sim.StartStandalone())
 				sim.StartAgent(agent.Config{ID: "a", Slots: 2}, func(a *agent.Agent) {
 					agent.Handle(a, "sleep", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
 						select {

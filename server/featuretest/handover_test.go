@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server/simtest"
 )
@@ -54,6 +55,7 @@ var plannedChanges = map[string]func(*testing.T, *simtest.Node){
 
 func TestPlannedChangeFailsNoStep(t *testing.T) {
 	t.Parallel()
+	parallel, serial := testenv.NormalOrLong(48, 150), testenv.NormalOrLong(8, 25)
 	for load, tc := range map[string]struct {
 		steps  string
 		starts int64
@@ -62,9 +64,9 @@ func TestPlannedChangeFailsNoStep(t *testing.T) {
   - {needs: [], foreach: "${{ range(6) }}", limit: 3, steps: [{notify: "URL"}]}
   - {needs: [], call: sleep, with: 3000}
   - {needs: [], foreach: "${{ range(6) }}", limit: 2, steps: [{call: sleep, with: 200, timeout: 1s}]}`, 13},
-		"jobs": {`
-  - {needs: [], foreach: "${{ range(150) }}", limit: 6, steps: [{job: sleep, with: 1, max_attempts: 1}]}
-  - {needs: [], foreach: "${{ range(25) }}", limit: 1, steps: [{job: sleep, with: 1, agents: "cpu<1"}]}`, 175},
+		"jobs": {fmt.Sprintf(`
+  - {needs: [], foreach: "${{ range(%d) }}", limit: 6, steps: [{job: sleep, with: 1, max_attempts: 1}]}
+  - {needs: [], foreach: "${{ range(%d) }}", limit: 1, steps: [{job: sleep, with: 1, agents: "cpu<1"}]}`, parallel, serial), int64(parallel + serial)},
 	} {
 		for name, change := range plannedChanges {
 			for _, role := range []string{"leader", "follower"} {

@@ -129,9 +129,7 @@ func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 				})
 			})
 		}
-		for range 1000 {
-			p.submit(api.Submission{Type: "hold", Requires: "zone=us"})
-		}
+		p.must(p.SubmitBatch(ctx, slices.Repeat([]api.Submission{{Type: "hold", Requires: "zone=us"}}, 1000), client.BatchOptions{}))
 		const noAgent = "no_agent/default/default/hold"
 		p.reported(noAgent, "critical: 1000 jobs of type hold in queue default cannot start because no connected agent handles")
 		worker := startWorker()

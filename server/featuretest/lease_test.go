@@ -100,7 +100,7 @@ func crashAllFor(t *testing.T, nodes []*simtest.Node, outage time.Duration) {
 func TestLongJobSurvivesOutageOfAllNodes(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		nodes := sim.Start(3)
+		nodes := sim.Start(testenv.NormalOrLong(1, 3))
 		x := newExclusiveJob(t)
 		sim.StartAgent(agent.Config{}, x.register)
 		id := x.start(sim.Client(), 0)

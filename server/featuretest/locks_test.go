@@ -41,7 +41,7 @@ func runLockTest(t *testing.T, name string, test func(*testing.T, *lockTest)) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
 		simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-			l := &lockTest{t: t, sim: sim, raw: newRawClient(t, sim, sim.Start(1)[0]), c: sim.Client()}
+			l := &lockTest{t: t, sim: sim, raw: newRawClient(t, sim, sim.StartStandalone()), c: sim.Client()}
 			const source = "workflow: flow\nsteps: [{id: a, job: slow, concurrency: [{key: k, limit: 1}]}]"
 			_, err := l.c.Workflows.Put(t.Context(), "flow", []byte(source), client.Precondition{})
 			mustSucceed(t, err)

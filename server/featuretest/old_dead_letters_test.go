@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -32,12 +33,14 @@ func TestHealthOmitsManyOlderDeadLettersWithTheSameError(t *testing.T) {
 		submit := func(s api.Submission, count int) {
 			p.must(p.SubmitBatch(ctx, slices.Repeat([]api.Submission{s}, count), client.BatchOptions{}))
 		}
+		window := testenv.NormalOrLong(6*time.Minute, time.Hour)
+		p.set("health_window", window.String())
 		for range 11 {
 			submit(failing, 910)
 		}
 		p.reported(id, "critical: 10")
 		for range 12 {
-			time.Sleep(10 * time.Minute)
+			time.Sleep(window / 6)
 			submit(api.Submission{Type: "mail", Payload: true}, 100)
 		}
 		p.cleared(id)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -19,7 +20,7 @@ import (
 
 func TestQueueSharesSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
-	for _, unit := range []time.Duration{time.Second, 4 * time.Millisecond} { // the shorter jobs are prefetched
+	for _, unit := range []time.Duration{testenv.NormalOrLong(100*time.Millisecond, time.Second), 4 * time.Millisecond} { // the shorter jobs are prefetched
 		t.Run(fmt.Sprint("jobs of ", unit), func(t *testing.T) {
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 				sim.Start(3)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -113,6 +114,7 @@ func TestRenamedStepIsNoticedAfterItsWaitHasEnded(t *testing.T) {
 func TestBranchThatFailsBeforeItsWaitIsRetried(t *testing.T) {
 	t.Parallel()
 	var failuresLeft, shipments atomic.Int64
+	pause := testenv.NormalOrLong(2*time.Minute, time.Hour) // long enough to suspend the job
 	runOperatorTest(t, func(ctx context.Context) error {
 		other := make(chan error, 1)
 		go func() {
@@ -120,16 +122,16 @@ func TestBranchThatFailsBeforeItsWaitIsRetried(t *testing.T) {
 				other <- errors.New("the database is down")
 				return
 			}
-			other <- agent.Sleep(ctx, "long", 2*time.Hour)
+			other <- agent.Sleep(ctx, "long", 2*pause)
 		}()
-		err := agent.Sleep(ctx, "short", time.Hour)
+		err := agent.Sleep(ctx, "short", pause)
 		if err == nil {
 			_, err = agent.Step(ctx, "ship", func(context.Context) (int64, error) { return shipments.Add(1), nil })
 		}
 		return errors.Join(err, <-other)
 	}, func(t *testing.T, r recoveryTest) {
 		failuresLeft.Store(2)
-		time.Sleep(3 * time.Hour)
+		time.Sleep(3 * pause)
 		if j := succeeds(r.Jobs.Get(t.Context(), recoveryChild))(t); j.State != job.Completed || shipments.Load() != 1 {
 			t.Errorf("the job is %s with the error %+v, after %d shipments", j.State, j.Error, shipments.Load())
 		}

@@ -237,26 +237,29 @@ func (r *pageReader) output() (values []string) {
 
 func TestLateReaderMatchesLiveReader(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.NormalOrLong[uint64](3, 40) {
+	programsPerSeed := testenv.NormalOrLong(5, 15)
+	for seed := range testenv.NormalOrLong(1, 14) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 				var programs []*outputProgram
-				for i := range uint64(5) {
-					programs = append(programs, newOutputProgram(5*seed+i))
+				for i := range programsPerSeed {
+					programs = append(programs, newOutputProgram(uint64(programsPerSeed*seed+i)))
 				}
 				sim.Start(3)
-				sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+				sim.StartAgent(agent.Config{Slots: programsPerSeed}, func(a *agent.Agent) {
 					agent.Handle(a, "program", func(ctx context.Context, j *agent.Job[int]) (any, error) {
 						return nil, programs[j.Args].run(ctx, j)
 					})
 				})
 
-				rng := rand.New(rand.NewPCG(seed, 1))
+				var comparisons sync.WaitGroup
 				for i, p := range programs {
 					submission := api.Submission{Type: "program", Payload: i, MaxAttempts: 20, Retry: api.RetryPolicy{Initial: time.Millisecond}}
-					compareReaders(t, sim, rng, p, succeeds(sim.Client().Submit(t.Context(), submission))(t).ID)
+					id := succeeds(sim.Client().Submit(t.Context(), submission))(t).ID
+					comparisons.Go(func() { compareReaders(t, sim, rand.New(rand.NewPCG(uint64(seed), uint64(i))), p, id) })
 				}
+				comparisons.Wait()
 			})
 		})
 	}

@@ -290,7 +290,7 @@ func TestJobWithMoreSuspensionsThanStoredAttempts(t *testing.T) {
 			agent.Handle(a, "story", func(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
 				_, err := agent.Step(ctx, "one", func(context.Context) (any, error) { return nil, j.Send("one") })
 				for i := 0; err == nil && i < job.MaxAttemptsKept; i++ {
-					err = agent.Sleep(ctx, "pause "+strconv.Itoa(i), 10*time.Second)
+					err = agent.Sleep(ctx, "pause "+strconv.Itoa(i), 2*time.Second)
 				}
 				return nil, err
 			})

@@ -62,11 +62,12 @@ func TestCircuitBreakerSurvivesOutage(t *testing.T) {
 			return 0
 		}
 		e.execute(operation{MethodOrAction: http.MethodPut, Path: "/v1/types/guarded", Body: `{"circuit_breaker":true}`, MustSucceed: true})
-		submit("guarded", 1000, 5*time.Second)
+		burst := testenv.NormalOrLong(400, 1000) // more than the agent's slots
+		submit("guarded", burst, 5*time.Second)
 
 		down.Store(true)
 		submit("control", 20, 0)
-		submit("guarded", 1000, time.Minute)
+		submit("guarded", burst, time.Minute)
 		const parents = `[{"type":"control","payload":"parent"},{"type":"guarded","payload":"parent"}]`
 		opened, minutes := openSince(), testenv.NormalOrLong(3, 30)
 		for minute := 1; minute < minutes; minute++ {
@@ -84,7 +85,7 @@ func TestCircuitBreakerSurvivesOutage(t *testing.T) {
 
 		down.Store(false)
 		time.Sleep(time.Minute)
-		wantJobs("guarded", "completed", 2000+(minutes-1)*20)
+		wantJobs("guarded", "completed", 2*burst+(minutes-1)*20)
 		wantJobs("control", "completed", minutes-1)
 		wantJobs("control", "failed", 20)
 		if openSince() != 0 {

@@ -69,7 +69,7 @@ func (m *fleetModel) check(seed uint64, step string) {
 // checks that the stored declaration never changes except when the majority does.
 func TestDeclarationsFollowTheMajority(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testenv.NormalOrLong(2, 20)) {
+	for seed := range uint64(testenv.NormalOrLong(1, 20)) {
 		synctest.Test(t, func(t *testing.T) {
 			e, r := newEpisode(t, seed), rand.New(rand.NewPCG(seed, 5))
 			e.startCluster(3)
@@ -80,7 +80,7 @@ func TestDeclarationsFollowTheMajority(t *testing.T) {
 			}
 			m.settle()
 
-			for range 24 {
+			for range testenv.NormalOrLong(8, 24) {
 				step := pickOne(r, "start", "start", doStopAgent, doKillAgent, doDisconnect, doCrash, doTransfer)
 				id := fmt.Sprint("w", 1+r.IntN(m.started))
 				switch step {

@@ -78,7 +78,7 @@ func TestDeclaredLocksSurviveFailovers(t *testing.T) {
 			e.startCluster(3)
 			defer e.stop()
 
-			for range 14 {
+			for range testenv.NormalOrLong(8, 14) {
 				e.startAgent(mainAgent)
 				e.startAgent(jsonAgent)
 				body := encodeJSON(jsonObject{"type": depositTask.Type, "payload": deposit{pickOne(r, "x", "y"), r.IntN(3)}})

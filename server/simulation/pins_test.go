@@ -41,7 +41,7 @@ func TestPinnedJobsSurviveDeployments(t *testing.T) {
 			e, r, ids := newEpisode(t, seed), rand.New(rand.NewPCG(seed, 3)), []string{mainAgent, jsonAgent}
 			e.startCluster(3)
 			defer e.stop()
-			for range 20 {
+			for range testenv.NormalOrLong(12, 20) {
 				e.execute(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "order", "payload": 2}`, Async: true})
 				time.Sleep(time.Duration(r.IntN(4)) * commitLatency)
 				e.startOrderAgent(ids[r.IntN(2)], fmt.Sprint(r.IntN(2)))

@@ -38,7 +38,7 @@ func (e *episode) startGPUAgent(id string) {
 // TestResourcesThroughFaults runs a backlog of narrow jobs with a few wide ones, while leaders and agents fail.
 func TestResourcesThroughFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testenv.NormalOrLong(2, 20)) {
+	for seed := range uint64(testenv.NormalOrLong(1, 20)) {
 		synctest.Test(t, func(t *testing.T) {
 			e, r := newEpisode(t, seed), rand.New(rand.NewPCG(seed, 6))
 			e.startCluster(3)
@@ -48,7 +48,7 @@ func TestResourcesThroughFaults(t *testing.T) {
 			}
 			ids := e.submitGPUBacklog(r)
 
-			for range 12 {
+			for range testenv.NormalOrLong(6, 12) {
 				time.Sleep(time.Duration(r.IntN(20_000)) * time.Millisecond)
 				id := fmt.Sprint("gpu", r.IntN(gpuAgents))
 				switch fault := pickOne(r, doCrash, doTransfer, doKillAgent, doDisconnect); fault {
@@ -64,11 +64,12 @@ func TestResourcesThroughFaults(t *testing.T) {
 					e.agents[id].injectFault(fault)
 				}
 			}
-			time.Sleep(10 * time.Minute)
 
 			jobs := make([]job.Job, len(ids))
 			for i, id := range ids {
-				e.get("", "/v1/jobs/"+id.String(), &jobs[i])
+				for try := 0; try < 10 && !jobs[i].State.Terminal(); try++ {
+					e.get("", "/v1/jobs/"+id.String()+"?wait=1m", &jobs[i])
+				}
 				if jobs[i].State != job.Completed {
 					t.Fatalf("seed %d: job %d is %s", seed, id, jobs[i].State)
 				}
@@ -84,7 +85,7 @@ func TestResourcesThroughFaults(t *testing.T) {
 
 func (e *episode) submitGPUBacklog(r *rand.Rand) (ids []job.ID) {
 	var backlog []jsonObject
-	for i := range 500 {
+	for i := range testenv.NormalOrLong(200, 500) {
 		width := 1
 		if i%40 == 20 {
 			width = pickOne(r, 3, gpusPerAgent)

@@ -244,7 +244,7 @@ func TestTwinMatchesDevice(t *testing.T) {
 			simulateDevice(t, func(e *episode, d *device) {
 				r := rand.New(rand.NewPCG(seed, 2))
 				var history []string
-				for range testSize(4, 15, 60) {
+				for range testSize(4, 8, 60) {
 					for range 1 + r.IntN(3) {
 						history = append(history, d.injectRandomFault(r))
 						time.Sleep(time.Duration(r.IntN(3)) * 400 * time.Millisecond)
