@@ -10,7 +10,7 @@
 #
 # Group ci, for every change:
 #   tests            go test work
-#   modules          the tests of the Go SDK's modules, with the oldest libraries that they allow
+#   modules          the tests of the Go SDK's modules, outside the workspace
 #   generated        generated code and reference pages are up to date
 #   lint             formatting, golangci-lint, ShellCheck, actionlint, go.mod and merge conflict markers
 #   spelling         American spelling in documentation and code
@@ -289,7 +289,7 @@ step_long_features() {
 }
 
 step_long_upgrade() {
-	local previous=3ddda1eb3 # version 0.2.0
+	local previous=8049d8aed # version 0.3.0
 	long_test ./internal/testing/compat
 	git archive --prefix previous/ "$previous" | tar -x -C "$tmp"
 	go -C "$tmp/previous" build -o orrery .
