@@ -10,7 +10,7 @@
 #
 # Group ci, for every change:
 #   tests            go test work
-#   modules          the tests of the Go SDK's modules, outside the workspace
+#   modules          the Go SDK's modules use the same libraries outside the workspace
 #   generated        generated code and reference pages are up to date
 #   lint             formatting, golangci-lint, ShellCheck, actionlint, go.mod and merge conflict markers
 #   spelling         American spelling in documentation and code
@@ -180,10 +180,20 @@ use_binary() {
 
 step_tests() { go test work; }
 
-# Outside the workspace, each module builds with the versions in its own go.mod.
+# libraries DIR prints the versions of the other projects' modules that a module and its tests import.
+libraries() {
+	go -C "$1" list -deps -test -f '{{with .Module}}{{.Path}} {{.Version}}{{end}}' ./... | sed '\|^github.com/orrery-io/|d' | sort -u
+}
+
+# Outside the workspace, each module builds with the versions in its own go.mod. If those are the
+# workspace's versions, the tests step has already built and tested the same code.
 step_modules() {
 	local dir
-	for dir in $(scripts/gomod.sh list); do GOWORK=off go -C "$dir" test ./...; done
+	for dir in $(scripts/gomod.sh list); do
+		libraries "$dir" >"$tmp/inside"
+		GOWORK=off libraries "$dir" >"$tmp/outside"
+		diff "$tmp/inside" "$tmp/outside" || fail "to fix: in $dir/go.mod, require the versions that are marked with <"
+	done
 }
 
 # shell_scripts prints the files whose first line names a shell. ShellCheck reaches the other scripts
