@@ -83,7 +83,7 @@ it("counts a return after a timeout as stopped only if a signal was read", async
 		[(job) => unaware().then(() => job.checkpoint("9").catch(() => "partial")), "timed_out", 0],
 		[unaware, "completed", 0],
 		[(job) => job.step("s", ({ signal }) => signal.aborted).then(unaware), "completed", 1],
-		[(job) => job.step("s", partial, { timeout: 1 }), "failed", 0],
+		[(job) => job.step("s", partial, { timeout: 1 }), "failed", 1],
 	];
 	const jobs = await Promise.all(cases.map(async ([handler]) => client.wait(await submit(handler, runsOnce))));
 	assert.deepEqual(

@@ -142,6 +142,8 @@ describe("runHandler", () => {
 				],
 				children: [],
 				undone: [],
+				standing: [],
+				unknown: [],
 				sleeps: [{ name: "trial", duration: 86_400_000 }],
 				continuations: [],
 				replays: 2,
