@@ -105,7 +105,7 @@ func TestAgentProcess(t *testing.T) {
 			process.Kill()
 		}
 	}
-	suite{proxy: p, startAgent: start, client: node.Client, programs: countPrograms(40), nativeRaces: true}.run(ctx, t)
+	suite{proxy: p, startAgent: start, client: node.Client, programs: countPrograms(96), nativeRaces: true}.run(ctx, t)
 }
 
 type suite struct {
